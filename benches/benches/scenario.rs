@@ -5,7 +5,7 @@ use std::{hint::black_box, time::Duration};
 use benches::runs;
 use chaos::faults::Fault;
 use criterion::{Criterion, criterion_group, criterion_main};
-use scenarios::fuzz::{generate, run_attempt, shrink::shrink};
+use scenarios::fuzz::{generate, run_fuzz_scenario, shrink::shrink};
 
 fn bench_scenarios(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("scenario");
@@ -26,11 +26,11 @@ fn bench_scenarios(criterion: &mut Criterion) {
 fn bench_fuzzing(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("fuzz");
     group.sample_size(10).measurement_time(Duration::from_secs(20));
-    let kinds = Fault::kinds();
+    let kinds = Fault::one_of_each_kind();
     group.bench_function("8 seeds", |bencher| {
         bencher.iter(|| {
             for seed in 1..=8 {
-                black_box(run_attempt(&generate::scenario(seed, &kinds), seed));
+                black_box(run_fuzz_scenario(&generate::scenario(seed, &kinds), seed));
             }
         });
     });

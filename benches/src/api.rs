@@ -34,7 +34,7 @@ impl BenchApiServer {
     pub fn send(&mut self, method: &str, path: &str, body: &str) -> Reply {
         match self.server.handle(self.now, &build_request(method, path, body)) {
             ApiResponse::Reply(reply) if reply.code < 300 => reply,
-            ApiResponse::Reply(reply) => panic!("{method} {path}: {}", reply.value()),
+            ApiResponse::Reply(reply) => panic!("{method} {path}: {}", reply.json_body()),
             ApiResponse::Watch(_) => panic!("{method} {path} is a watch"),
         }
     }
@@ -49,14 +49,14 @@ impl BenchApiServer {
         let path = format!("{path}?watch=true&resourceVersion={revision}");
         let mut open = || match self.server.handle(self.now, &build_request("GET", &path, "")) {
             ApiResponse::Watch(watch) => *watch,
-            ApiResponse::Reply(reply) => panic!("{path}: {}", reply.value()),
+            ApiResponse::Reply(reply) => panic!("{path}: {}", reply.json_body()),
         };
         (0..count).map(|_| open()).collect()
     }
 
     /// Polls `watch` and returns the number of events received.
     pub fn poll_event_count(&self, watch: &mut Watch) -> usize {
-        watch.step(&self.server, self.now).lines.len()
+        watch.poll_events(&self.server, self.now).lines.len()
     }
 }
 

@@ -3,6 +3,7 @@
 //! With the operator, a scaling step ends when the EtcdCluster's status and all members report the new membership. With
 //! the script, a step ends when `etcdctl` reports every member as healthy.
 
+pub use crate::compat::by_hand::*;
 use std::{
     error::Error,
     path::PathBuf,
@@ -18,13 +19,13 @@ use scenarios::{
 };
 
 /// The member counts that the benchmark scales the cluster to, in order. They match the steps of `walk.scenario`.
-const SIZES: [u32; 5] = [1, 3, 5, 3, 1];
+const SCALING_STEP_SIZES: [u32; 5] = [1, 3, 5, 3, 1];
 
-type StepSeconds = [f64; SIZES.len()];
+type SecondsPerScalingStep = [f64; SCALING_STEP_SIZES.len()];
 
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
-pub struct ByHand {
+pub struct ByHandOptions {
     /// The kubectl and etcdctl script to compare with. `--context` and `--namespace` reach it as $CONTEXT, $NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
     pub script: PathBuf,
@@ -44,7 +45,7 @@ pub struct ByHand {
 /// # Errors
 ///
 /// Fails if `rounds` is 0, the cluster is unreachable, or the operator or the script does not finish.
-pub fn compare(options: &ByHand) -> Result<(), Box<dyn Error>> {
+pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>> {
     if options.rounds == 0 {
         return Err("compare: --rounds must be at least 1".into());
     }
@@ -56,22 +57,22 @@ pub fn compare(options: &ByHand) -> Result<(), Box<dyn Error>> {
     };
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {
-        let seconds = time_operator(&world, &scenario);
+        let seconds = time_scaling_by_operator(&world, &scenario);
         operator.push(seconds.map_err(|error| format!("scale with the operator: {error}"))?);
-        let (seconds, path) = (time_script(options), options.script.display());
+        let (seconds, path) = (time_scaling_by_script(options), options.script.display());
         script.push(seconds.map_err(|error| format!("scale with {path}: {error}"))?);
         println!("round {round} of {} done", options.rounds);
     }
     println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");
-    let print_row = |label: &str, seconds: &dyn Fn(&StepSeconds) -> f64| {
+    let print_row = |label: &str, seconds: &dyn Fn(&SecondsPerScalingStep) -> f64| {
         let operator = median(operator.iter().map(seconds).collect());
         let script = median(script.iter().map(seconds).collect());
         println!("{label:>8} {operator:>8.1} s {script:>8.1} s {:>7.2}", operator / script);
     };
-    for (step, size) in SIZES.iter().enumerate() {
-        print_row(&size.to_string(), &|steps: &StepSeconds| steps[step]);
+    for (step, size) in SCALING_STEP_SIZES.iter().enumerate() {
+        print_row(&size.to_string(), &|steps: &SecondsPerScalingStep| steps[step]);
     }
-    print_row("all", &|steps: &StepSeconds| steps.iter().sum::<f64>());
+    print_row("all", &|steps: &SecondsPerScalingStep| steps.iter().sum::<f64>());
     Ok(())
 }
 
@@ -82,10 +83,10 @@ fn scaling_scenario(version: EtcdVersion) -> Result<Scenario, String> {
     Ok(scenario)
 }
 
-fn time_operator(
+fn time_scaling_by_operator(
     world: &PreparedWorld,
     scenario: &Scenario,
-) -> Result<StepSeconds, Box<dyn Error>> {
+) -> Result<SecondsPerScalingStep, Box<dyn Error>> {
     let mut seconds: Vec<f64> = Vec::new();
     let result = world.run(&RunRequest::new(scenario.clone(), 1), &mut |event| {
         if let RunEvent::Ended(step) = event {
@@ -98,9 +99,11 @@ fn time_operator(
     }
 }
 
-fn time_script(options: &ByHand) -> Result<StepSeconds, Box<dyn Error>> {
+fn time_scaling_by_script(
+    options: &ByHandOptions,
+) -> Result<SecondsPerScalingStep, Box<dyn Error>> {
     let mut command = Command::new(&options.script);
-    command.args(SIZES.map(|size| size.to_string()));
+    command.args(SCALING_STEP_SIZES.map(|size| size.to_string()));
     command.env("VERSION", options.etcd_version.to_string());
     if let Some(kubeconfig) = &options.kube.kubeconfig {
         command.env("KUBECONFIG", kubeconfig);
@@ -114,10 +117,16 @@ fn time_script(options: &ByHand) -> Result<StepSeconds, Box<dyn Error>> {
     // The script prints `SIZE SECONDS` after each step.
     let seconds: Vec<f64> =
         text.lines().filter_map(|line| line.split(' ').nth(1)?.parse().ok()).collect();
-    StepSeconds::try_from(seconds).ok().filter(|_| output.status.success()).ok_or_else(|| {
-        format!("expected {} timings, but it printed {text:?} ({})", SIZES.len(), output.status)
+    SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success()).ok_or_else(
+        || {
+            format!(
+                "expected {} timings, but it printed {text:?} ({})",
+                SCALING_STEP_SIZES.len(),
+                output.status
+            )
             .into()
-    })
+        },
+    )
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -133,6 +142,9 @@ mod tests {
     fn scenario_has_one_step_per_size_and_the_chosen_version() {
         let version = parse_version("3.6.16").unwrap();
         let scenario = scaling_scenario(version).unwrap();
-        assert_eq!((scenario.steps.len(), scenario.cluster.version), (SIZES.len(), version));
+        assert_eq!(
+            (scenario.steps.len(), scenario.cluster.version),
+            (SCALING_STEP_SIZES.len(), version)
+        );
     }
 }

@@ -5,7 +5,7 @@
 use crate::{
     api::BenchApiServer,
     fleet::{Fleet, FleetError},
-    idle::Idle,
+    idle::IdleOptions,
 };
 use simulator::kubernetes::api::{Reply, Watch};
 use std::time::Duration;
@@ -32,6 +32,8 @@ pub mod growth {
 
 pub mod idle {
     #[deprecated]
+    pub use crate::idle::IdleOptions as Idle;
+    #[deprecated]
     pub use crate::idle::{IdleMeasurements as Took, run_idle_benchmark as idle};
 }
 
@@ -49,7 +51,9 @@ pub mod runs {
 
 pub mod served {
     #[deprecated]
-    pub use crate::served::{OperatorMeasurements as Took, run_served_benchmark as served};
+    pub use crate::served::BinaryPaths as Programs;
+    #[deprecated]
+    pub use crate::served::{OperatorMeasurements as Took, run_real_time_idle_benchmark as served};
 }
 
 impl BenchApiServer {
@@ -71,9 +75,21 @@ impl Fleet {
     }
 }
 
-impl Idle {
+impl IdleOptions {
     #[deprecated = "renamed to `node_count`"]
     pub fn nodes(&self) -> usize {
         self.node_count()
     }
+}
+
+pub mod by_hand {
+    #[deprecated]
+    pub use crate::by_hand::ByHandOptions as ByHand;
+    #[deprecated]
+    pub use crate::by_hand::compare_with_script as compare;
+}
+
+pub mod root {
+    #[deprecated]
+    pub use crate::healthy_cluster_planner_inputs as healthy_cluster;
 }

@@ -6,7 +6,7 @@ pub use crate::compat::cost::*;
 use scenarios::cli::memory_usage::memory_kib;
 
 /// The unit of the CPU times in `/proc` (`USER_HZ`), which is 10 ms on all supported platforms.
-const CPU_TIME_UNIT: Duration = Duration::from_millis(10);
+const PROC_CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// Runs `work` and returns its result and the CPU time used.
 pub fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
@@ -27,7 +27,7 @@ pub fn process_cpu_time() -> Duration {
     let (_, fields) = text.rsplit_once(')').unwrap_or_default();
     let of_user_and_system = fields.split_whitespace().skip(11).take(2);
     let ticks = of_user_and_system.filter_map(|field| field.parse::<u32>().ok());
-    CPU_TIME_UNIT * ticks.sum::<u32>()
+    PROC_CLOCK_TICK * ticks.sum::<u32>()
 }
 
 /// Returns a memory figure of `process` in MiB. `line` names the figure in `/proc/<process>/status`, such as `VmRSS`.

@@ -67,12 +67,12 @@ impl Fleet {
             namespace.metadata.name = Some(namespace_name(number));
             namespaces.create(&PostParams::default(), &namespace).await?;
         }
-        let launches = stream::iter(0..self.count).map(|number| self.launch_one(number));
+        let launches = stream::iter(0..self.count).map(|number| self.launch_cluster(number));
         let launches = launches.buffer_unordered(MAX_CONCURRENT_LAUNCHES);
         launches.try_for_each(|()| future::ready(Ok(()))).await
     }
 
-    async fn launch_one(&self, number: usize) -> Result<(), FleetError> {
+    async fn launch_cluster(&self, number: usize) -> Result<(), FleetError> {
         let (clusters, name) = (self.cluster_api(number), cluster_name(number));
         let mut cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use serde_json::json;
 
 pub use crate::compat::growth::*;
-use crate::idle::{Idle, IdleMeasurements};
+use crate::idle::{IdleMeasurements, IdleOptions};
 
 /// The dimension to scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -32,19 +32,20 @@ impl ScalingCurve {
         }
     }
 
-    fn points(self) -> Vec<(f64, Idle)> {
-        let base = Idle { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
+    fn benchmarks_along_curve(self) -> Vec<(f64, IdleOptions)> {
+        let base =
+            IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
         match self {
             Self::Clusters => [1, 10, 100, 1000]
                 .map(|clusters| {
-                    (clusters as f64, Idle { clusters, members: 1, minutes: 10, ..base })
+                    (clusters as f64, IdleOptions { clusters, members: 1, minutes: 10, ..base })
                 })
                 .to_vec(),
-            Self::Members => {
-                [1, 3, 5, 9].map(|members| (f64::from(members), Idle { members, ..base })).to_vec()
-            }
+            Self::Members => [1, 3, 5, 9]
+                .map(|members| (f64::from(members), IdleOptions { members, ..base }))
+                .to_vec(),
             Self::Days => [1, 24, 24 * 30]
-                .map(|hours| (hours as f64 / 24.0, Idle { minutes: hours * 60, ..base }))
+                .map(|hours| (hours as f64 / 24.0, IdleOptions { minutes: hours * 60, ..base }))
                 .to_vec(),
         }
     }
@@ -61,7 +62,7 @@ pub fn report(only: &[ScalingCurve], folder: &Path) -> Result<(), Box<dyn Error>
     for curve in chosen.filter(|curve| only.is_empty() || only.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));
-        for (x, idle) in curve.points() {
+        for (x, idle) in curve.benchmarks_along_curve() {
             let measured = measure_in_subprocess(idle)?;
             println!("{}", table_row(x, idle, &measured));
             points.push(json!({"idle": idle, "took": measured}));
@@ -78,7 +79,7 @@ pub fn report(only: &[ScalingCurve], folder: &Path) -> Result<(), Box<dyn Error>
 /// # Errors
 ///
 /// Fails if the child process does not produce a result.
-pub fn measure_in_subprocess(idle: Idle) -> Result<IdleMeasurements, Box<dyn Error>> {
+pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<dyn Error>> {
     let options = [
         ("--clusters", idle.clusters as u64),
         ("--members", u64::from(idle.members)),
@@ -95,7 +96,7 @@ pub fn measure_in_subprocess(idle: Idle) -> Result<IdleMeasurements, Box<dyn Err
     }
     let output = command.stderr(std::process::Stdio::inherit()).output()?;
     if !output.status.success() {
-        let (Idle { clusters, members, .. }, status) = (idle, output.status);
+        let (IdleOptions { clusters, members, .. }, status) = (idle, output.status);
         return Err(format!("measure {clusters} clusters of {members} members: {status}").into());
     }
     Ok(serde_json::from_slice(&output.stdout)?)
@@ -115,7 +116,7 @@ fn table_header(curve: ScalingCurve) -> String {
     )
 }
 
-fn table_row(x: f64, idle: Idle, measured: &IdleMeasurements) -> String {
+fn table_row(x: f64, idle: IdleOptions, measured: &IdleMeasurements) -> String {
     format!(
         "{x:>8.3} {:>10.1} {:>12.2} {:>12.0} {:>8.0} {:>12.2} {:>8} {:>8.1} {:>8.1}",
         measured.launch_s,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chaos::world::CallCounts;
 use clap::Args;
-use scenarios::cli::output::progress::Progress;
+use scenarios::cli::output::progress::ProgressSpinner;
 use serde::{Deserialize, Serialize};
 use simulator::{
     determinism::{Simulation, SimulationOptions, simulate_with},
@@ -29,7 +29,7 @@ const EXTRA_IP_COUNT: usize = 16;
 
 /// The size and duration of an idle benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Args)]
-pub struct Idle {
+pub struct IdleOptions {
     /// The number of clusters.
     #[arg(long, default_value_t = 1, value_parser = parse_cluster_count)]
     pub clusters: usize,
@@ -54,7 +54,7 @@ fn parse_cluster_count(text: &str) -> Result<usize, String> {
     some.ok_or_else(|| "at least one cluster is required".to_owned())
 }
 
-impl Idle {
+impl IdleOptions {
     /// Returns the number of nodes needed for all members, at least 3.
     #[must_use]
     pub fn node_count(&self) -> usize {
@@ -102,18 +102,18 @@ pub struct IdleMeasurements {
 ///
 /// Panics if the simulation or the clusters fail to start.
 #[must_use]
-pub fn run_idle_benchmark(idle: Idle) -> IdleMeasurements {
+pub fn run_idle_benchmark(idle: IdleOptions) -> IdleMeasurements {
     let body = async |simulation: Simulation| {
         let options =
             WorldOptions { nodes: idle.node_count(), ..WorldOptions::new(simulation.seed) };
         let sim = SimWorld::start(&simulation, options, Vec::new()).await;
         let world = sim.expect("addresses for all").world;
-        world.install_crd().expect("the CRD is valid");
+        world.install_crds().expect("the CRD is valid");
         let operator = world.start_operator(operator::Options::default());
         let operator = operator.expect("an address for the operator");
         let user = world.net().add_host("user").expect("an address for a user");
         let counter = CallCounter::default();
-        let client = world.private_kube_client(user, "user", &counter).await;
+        let client = world.client_with_own_api_server(user, "user", &counter).await;
         let client = client.expect("a port for a user");
         let fleet = Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups);
         measure_fleet(idle, &operator, &fleet).await
@@ -122,9 +122,9 @@ pub fn run_idle_benchmark(idle: Idle) -> IdleMeasurements {
         .unwrap_or_else(|failed| panic!("failed to {failed}"))
 }
 
-async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMeasurements {
+async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) -> IdleMeasurements {
     let (start, core) = (Instant::now(), process_cpu_time());
-    let mut progress = Progress::on_stderr();
+    let mut progress = ProgressSpinner::on_stderr();
     progress.show(&format!("launching {} clusters", idle.clusters));
     fleet.launch().await.unwrap_or_else(|failed| panic!("failed to {failed}"));
     let (launched, launched_core) = (start.elapsed(), process_cpu_time());
@@ -147,7 +147,7 @@ async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMe
         launch_core_s: (launched_core - core).as_secs_f64(),
         idle_core_s: (idled_core - idle_core).as_secs_f64(),
         requests: sum(&after) - sum(&before),
-        writes: after.writes() - before.writes(),
+        writes: after.total_write_count() - before.total_write_count(),
         etcd_calls: etcd(&after) - etcd(&before),
         answers_ms: latencies.iter().map(|it| it.as_secs_f64() * 1e3).collect(),
         peak_mib: memory_mib("self", "VmHWM:").unwrap_or(f64::NAN),
@@ -155,6 +155,6 @@ async fn measure_fleet(idle: Idle, operator: &Operator, fleet: &Fleet) -> IdleMe
 }
 
 fn operator_calls(operator: &Operator) -> CallCounts {
-    let calls = operator.counter().calls();
+    let calls = operator.call_counter().counts();
     CallCounts { kubernetes: calls.kubernetes, etcd: calls.etcd }
 }

@@ -12,16 +12,17 @@ pub mod runs;
 pub mod served;
 pub mod targets;
 
+pub use crate::compat::root::*;
 use operator::{
     cluster::identity::ClusterIdentity,
-    etcd::{Member, MemberReport},
+    etcd::{Member, MemberStatusResponse},
     observe::{Membership, Observed, PodView, StatefulSetView},
     validate::Desired,
 };
 
 /// Returns planner inputs for a healthy cluster with `voters` voting members and a desired size of `size`.
 #[must_use]
-pub fn healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
+pub fn healthy_cluster_planner_inputs(voters: u32, size: u32) -> (Desired, Observed) {
     let desired = desired_state(size);
     let mut observed = Observed {
         stateful_set: Some(StatefulSetView {
@@ -38,7 +39,7 @@ pub fn healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
         let id = desired.identity.bootstrap_member_id(ordinal);
         members.push(Member {
             id,
-            name: desired.identity.member(ordinal),
+            name: desired.identity.member_name(ordinal),
             peer_urls: vec![desired.identity.peer_url(ordinal)],
             client_urls: vec![desired.identity.client_url(ordinal)],
             learner: false,
@@ -56,8 +57,8 @@ pub fn healthy_cluster(voters: u32, size: u32) -> (Desired, Observed) {
     (desired, observed)
 }
 
-fn member_report(desired: &Desired, id: u64) -> MemberReport {
-    MemberReport {
+fn member_report(desired: &Desired, id: u64) -> MemberStatusResponse {
+    MemberStatusResponse {
         member_id: id,
         cluster_id: 1,
         leader: Some(desired.identity.bootstrap_member_id(0)),

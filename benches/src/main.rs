@@ -5,10 +5,10 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use benches::{
-    by_hand::{self, ByHand},
+    by_hand::{self, ByHandOptions},
     growth::{self, ScalingCurve},
-    idle::{self, Idle},
-    served::{self, Programs},
+    idle::{self, IdleOptions},
+    served::{self, BinaryPaths},
     targets,
 };
 use clap::{Parser, Subcommand};
@@ -44,20 +44,20 @@ enum Command {
         out: PathBuf,
     },
     /// Measure idle clusters in a simulation and print JSON. `growth` runs this once for each data point.
-    Idle(Idle),
+    Idle(IdleOptions),
     /// Time scaling by the operator against scaling by a kubectl and etcdctl script, on the kubeconfig's cluster.
-    ByHand(ByHand),
+    ByHand(ByHandOptions),
     /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {
         #[command(flatten)]
-        idle: Idle,
+        idle: IdleOptions,
         #[command(flatten)]
-        programs: Programs,
+        programs: BinaryPaths,
     },
 }
 
 fn main() -> ExitCode {
-    operator::manager::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_on_broken_pipe();
     if let Err(failed) = simulator::determinism::prepare_process() {
         eprintln!("failed to {failed}");
         return ExitCode::FAILURE;
@@ -66,9 +66,9 @@ fn main() -> ExitCode {
         Command::Targets { json } => targets::report(json.as_deref()),
         Command::Growth { only, out } => growth::report(&only, &out),
         Command::Idle(idle) => print_json(&idle::run_idle_benchmark(idle)),
-        Command::ByHand(options) => by_hand::compare(&options),
+        Command::ByHand(options) => by_hand::compare_with_script(&options),
         Command::Served { idle, programs } => {
-            served::run_served_benchmark(&programs, idle).and_then(|took| print_json(&took))
+            served::run_real_time_idle_benchmark(&programs, idle).and_then(|took| print_json(&took))
         }
     };
     match done {
@@ -102,7 +102,7 @@ mod tests {
                     --kubeconfig config --context kind --namespace test --keep \
                     --operator in-process --image etcd --commands commands.yaml --reach forward";
         let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
-        assert!(matches!(cli.command, Command::ByHand(ByHand { rounds: 2, .. })));
+        assert!(matches!(cli.command, Command::ByHand(ByHandOptions { rounds: 2, .. })));
     }
 
     #[test]

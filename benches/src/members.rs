@@ -7,7 +7,7 @@ use etcd_client::{Channel, Client};
 use hyper_util::rt::TokioIo;
 use simulator::{
     determinism::Simulation,
-    etcd::{Disk, Launch, Running, launch},
+    etcd::{Disk, LaunchOptions, ProcessHandle, launch},
     net::{HostId, Net, Resolve, connect_by_name},
 };
 use tonic::transport::Endpoint;
@@ -20,7 +20,7 @@ pub struct SimulatedCluster {
     net: Arc<dyn Net>,
     client: HostId,
     first: IpAddr,
-    _running: Vec<Running>,
+    _running: Vec<ProcessHandle>,
 }
 
 struct NullResolver;
@@ -58,7 +58,7 @@ impl SimulatedCluster {
                 format!("--listen-client-urls=http://{ip}:2379"),
                 format!("--advertise-client-urls=http://{ip}:2379"),
             ];
-            let start = Launch {
+            let start = LaunchOptions {
                 argv: flags.into(),
                 env: BTreeMap::new(),
                 files: BTreeMap::new(),

@@ -26,11 +26,11 @@ use tokio::{
 };
 
 pub use crate::compat::served::*;
-use crate::{cost::memory_mib, fleet::Fleet, idle::Idle};
+use crate::{cost::memory_mib, fleet::Fleet, idle::IdleOptions};
 
 /// The binaries to measure.
 #[derive(Clone, Debug, Args)]
-pub struct Programs {
+pub struct BinaryPaths {
     /// The path of the operator binary.
     #[arg(long, value_name = "PATH")]
     pub operator: PathBuf,
@@ -71,24 +71,24 @@ impl Drop for KillOnDrop {
 /// # Errors
 ///
 /// Fails if a process does not start or an API request fails.
-pub fn run_served_benchmark(
-    programs: &Programs,
-    idle: Idle,
+pub fn run_real_time_idle_benchmark(
+    programs: &BinaryPaths,
+    idle: IdleOptions,
 ) -> Result<OperatorMeasurements, Box<dyn Error>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(measure_operator(programs, idle))
 }
 
 async fn measure_operator(
-    programs: &Programs,
-    idle: Idle,
+    programs: &BinaryPaths,
+    idle: IdleOptions,
 ) -> Result<OperatorMeasurements, Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
     let kubeconfig = folder.path().join("kubeconfig");
     let _world = start_simulator(&programs.simulator, &kubeconfig, idle).await?;
     let client = client_from_kubeconfig(&kubeconfig).await?;
     let crds = Api::all(client.clone());
-    crds.create(&PostParams::default(), &operator::crd()).await?;
+    crds.create(&PostParams::default(), &operator::cluster_crd()).await?;
 
     // Let the OS pick a free port. It is unlikely to be taken before the operator binds it.
     let metrics = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
@@ -127,7 +127,7 @@ async fn measure_operator(
 async fn start_simulator(
     simulator: &Path,
     kubeconfig: &Path,
-    idle: Idle,
+    idle: IdleOptions,
 ) -> io::Result<KillOnDrop> {
     let world = Command::new(simulator)
         .args(["serve", "--listen", "127.0.0.1:0", "--nodes"])

@@ -8,7 +8,7 @@ use chaos::faults::Fault;
 use model::{SearchBounds, search};
 use operator::{api::version::EtcdVersion, plan::plan};
 use scenarios::{
-    fuzz::{generate, run_attempt},
+    fuzz::{generate, run_fuzz_scenario},
     scenario::Scenario,
 };
 use serde::Serialize;
@@ -16,20 +16,20 @@ use serde::Serialize;
 use crate::{
     cost::measure_cpu_time,
     growth::{measure_in_subprocess, quantile},
-    idle::Idle,
+    idle::IdleOptions,
 };
 
 const FUZZ_RUN_COUNT: usize = 60;
 
 #[derive(Debug, Serialize)]
-struct TargetResult {
+struct PerformanceTargetResult {
     what: &'static str,
     measured: f64,
     target: f64,
     more_is_better: bool,
 }
 
-impl TargetResult {
+impl PerformanceTargetResult {
     fn at_least(what: &'static str, target: f64, measured: f64) -> Self {
         Self { what, measured, target, more_is_better: true }
     }
@@ -54,9 +54,12 @@ impl TargetResult {
 pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
     println!("{:<58} {:>10} {:>12}", "", "measured", "target");
     let mut rows = Vec::new();
-    for measure in
-        [measure_idle_speed, measure_fuzz_speed, measure_model_checker, measure_idle_fleet]
-    {
+    for measure in [
+        measure_idle_simulation_speed,
+        measure_fuzz_speed,
+        measure_model_checker,
+        measure_idle_fleet,
+    ] {
         for row in measure()? {
             println!("{}", row.table_row());
             rows.push(row);
@@ -68,27 +71,27 @@ pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn measure_idle_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
-    let hour = Idle { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
+fn measure_idle_simulation_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
+    let hour = IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
     let took = measure_in_subprocess(hour)?;
     let what = "simulated seconds per CPU second, 3 idle members";
-    Ok(vec![TargetResult::at_least(what, 10_000.0, 3600.0 / took.idle_core_s)])
+    Ok(vec![PerformanceTargetResult::at_least(what, 10_000.0, 3600.0 / took.idle_core_s)])
 }
 
-fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
-    let kinds = Fault::kinds();
+fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
+    let kinds = Fault::one_of_each_kind();
     let all = (1..).map(|seed| (seed, generate::scenario(seed, &kinds)));
     let (_, core) = run_scenarios(all.clone().take(FUZZ_RUN_COUNT));
     let runs = FUZZ_RUN_COUNT as f64 * 60.0 / core.as_secs_f64();
     let of_five = all.filter(|(_, scenario)| scenario.cluster.size == 5);
     let (simulated_five, core_five) = run_scenarios(of_five.take(FUZZ_RUN_COUNT / 3));
     Ok(vec![
-        TargetResult::at_least(
+        PerformanceTargetResult::at_least(
             "simulated seconds per CPU second, 5 members, all faults",
             2_000.0,
             simulated_five.as_secs_f64() / core_five.as_secs_f64(),
         ),
-        TargetResult::at_least("fault scenarios per CPU minute", 300.0, runs),
+        PerformanceTargetResult::at_least("fault scenarios per CPU minute", 300.0, runs),
     ])
 }
 
@@ -96,14 +99,14 @@ fn measure_fuzz_speed() -> Result<Vec<TargetResult>, Box<dyn Error>> {
 fn run_scenarios(seeded: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
     let (mut simulated, mut core) = (Duration::ZERO, Duration::ZERO);
     for (seed, scenario) in seeded {
-        let (ended, took) = measure_cpu_time(|| run_attempt(&scenario, seed));
+        let (ended, took) = measure_cpu_time(|| run_fuzz_scenario(&scenario, seed));
         simulated += Duration::from_millis(ended.world_ms);
         core += took;
     }
     (simulated, core)
 }
 
-fn measure_model_checker() -> Result<Vec<TargetResult>, Box<dyn Error>> {
+fn measure_model_checker() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
     let bounds = SearchBounds {
         largest: 3,
         edits: 1,
@@ -113,11 +116,16 @@ fn measure_model_checker() -> Result<Vec<TargetResult>, Box<dyn Error>> {
     };
     let (found, took) = measure_cpu_time(|| search(&bounds, &plan, &mut |_| {}));
     let rate = found.progress.states as f64 / took.as_secs_f64();
-    Ok(vec![TargetResult::at_least("model checker states per CPU second", 1_000_000.0, rate)])
+    Ok(vec![PerformanceTargetResult::at_least(
+        "model checker states per CPU second",
+        1_000_000.0,
+        rate,
+    )])
 }
 
-fn measure_idle_fleet() -> Result<Vec<TargetResult>, Box<dyn Error>> {
-    let fleet = Idle { clusters: 1000, members: 1, minutes: 10, changes: 100, backups: true };
+fn measure_idle_fleet() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
+    let fleet =
+        IdleOptions { clusters: 1000, members: 1, minutes: 10, changes: 100, backups: true };
     let took = measure_in_subprocess(fleet)?;
     let writes = took.writes as f64 / 10.0;
     println!(
@@ -126,7 +134,7 @@ fn measure_idle_fleet() -> Result<Vec<TargetResult>, Box<dyn Error>> {
         quantile(&took.answers_ms, 0.99)
     );
     let what = "writes to the API server per minute, 1 000 idle clusters";
-    Ok(vec![TargetResult::at_most(what, 0.0, writes)])
+    Ok(vec![PerformanceTargetResult::at_most(what, 0.0, writes)])
 }
 
 fn format_number(value: f64) -> String {

@@ -11,7 +11,7 @@ use chaos::history::{
 };
 
 fn main() -> ExitCode {
-    operator::manager::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_on_broken_pipe();
     let histories = match export::read_histories(io::stdin().lock()) {
         Ok(histories) => histories,
         Err(error) => {

@@ -13,9 +13,9 @@ use crate::{
         ready_count_is_accurate::ReadyCountIsAccurate,
     },
     mutants::{PlantedBug, PlantedBugInterceptor, card::BugScore},
-    observation::{Condition, ForbiddenAct, MemberList, ObservedCluster},
+    observation::{Condition, ForbiddenBehavior, MemberList, ObservedCluster},
     recorder::CallRecorder,
-    targeting::{FaultCircumstance, FaultTarget, FaultVictim, OperatorCall, TriggerSituation},
+    targeting::{AwaitedClusterState, ClusterStateAtFault, FaultTarget, FaultVictim, OperatorCall},
     traffic::{Connection, Connector, ReceivedWrites, Traffic, Watcher},
     world::{
         ActiveFault, CallCounts, OperatorInterceptor, SimPods, WorldOperationError, WorldResult,
@@ -49,21 +49,21 @@ pub mod root {
     pub mod fault {
         pub use crate::faults::{Fault, ScheduledFault, ScheduledFault as Strike};
         pub use crate::targeting::{
-            CallTiming as Moment, FaultCircumstance as Circumstance, FaultTarget as Target,
-            FaultTrigger as Trigger, FaultVictim as Hit, FaultVictim as Victim, Occurrence as Nth,
-            OperatorCall as Call, TriggerSituation as Situation,
+            AwaitedClusterState as Situation, CallTiming as Moment,
+            ClusterStateAtFault as Circumstance, FaultTarget as Target, FaultTrigger as Trigger,
+            FaultVictim as Hit, FaultVictim as Victim, NthOccurrence as Nth, OperatorCall as Call,
         };
         pub mod call {
             pub use crate::targeting::{
-                CallTiming as Moment, Occurrence as Nth, OperatorCall as Call,
+                CallTiming as Moment, NthOccurrence as Nth, OperatorCall as Call,
             };
         }
         pub mod circumstance {
-            pub use crate::targeting::FaultCircumstance as Circumstance;
+            pub use crate::targeting::ClusterStateAtFault as Circumstance;
         }
         pub mod operator {
             pub use crate::targeting::{
-                CallTiming as Moment, Occurrence as Nth, OperatorCall as Call,
+                CallTiming as Moment, NthOccurrence as Nth, OperatorCall as Call,
             };
         }
         pub mod target {
@@ -72,7 +72,7 @@ pub mod root {
             };
         }
         pub mod trigger {
-            pub use crate::targeting::{FaultTrigger as Trigger, TriggerSituation as Situation};
+            pub use crate::targeting::{AwaitedClusterState as Situation, FaultTrigger as Trigger};
         }
     }
     #[deprecated]
@@ -104,11 +104,11 @@ pub mod history_read_back {
 
 pub mod invariants {
     #[deprecated]
-    pub use crate::invariants::{InvariantMonitor as Watch, rule_source as source};
+    pub use crate::invariants::{InvariantMonitor as Watch, invariant_citation as source};
     #[deprecated]
     pub mod available_is_true {
         pub use crate::invariants::available_is_accurate::{
-            AvailableIsAccurate as AvailableIsTrue, STATUS_UPDATE_TIMEOUT as BOUND,
+            AvailableIsAccurate as AvailableIsTrue, QUORUM_LOSS_REPORT_TIMEOUT as BOUND,
         };
     }
     #[deprecated]
@@ -122,7 +122,7 @@ pub mod invariants {
     #[deprecated]
     pub mod hands_are_off {
         pub use crate::invariants::pause_is_respected::{
-            IN_FLIGHT_GRACE_PERIOD as UNDER_WAY, PauseIsRespected as HandsAreOff,
+            PAUSE_GRACE_PERIOD as UNDER_WAY, PauseIsRespected as HandsAreOff,
         };
     }
     #[deprecated]
@@ -144,7 +144,7 @@ pub mod invariants {
     #[deprecated]
     pub mod ready_is_true {
         pub use crate::invariants::ready_count_is_accurate::{
-            ReadyCountIsAccurate as ReadyIsTrue, STATUS_GRACE_PERIOD as GRACE,
+            READY_COUNT_GRACE_PERIOD as GRACE, ReadyCountIsAccurate as ReadyIsTrue,
         };
     }
     #[deprecated]
@@ -160,7 +160,7 @@ pub mod invariants {
 pub mod invariants_no_write_storm {
     #[deprecated]
     pub use crate::invariants::no_write_storm::{
-        COUNTING_PERIOD as WITHIN, MAX_WRITES as MOST, WriteRateTracker as Lately,
+        MAX_WRITES_PER_WINDOW as MOST, WRITE_RATE_WINDOW as WITHIN, WriteRateTracker as Lately,
     };
 }
 
@@ -171,8 +171,10 @@ pub mod invariants_removed_stays_removed {
 
 pub mod observation {
     #[deprecated]
+    pub use crate::observation::ForbiddenBehavior as ForbiddenAct;
+    #[deprecated]
     pub use crate::observation::{
-        BackupContent as Content, ForbiddenAct as Misdeed, ListedMember as Listed,
+        BackupContent as Content, ForbiddenBehavior as Misdeed, ListedMember as Listed,
         MemberList as List, MemberStatus as Member, ObservedBackup as Backup,
         ObservedCluster as Resource, ObservedPod as Pod,
     };
@@ -338,7 +340,7 @@ impl Fault {
     }
 }
 
-impl FaultCircumstance {
+impl ClusterStateAtFault {
     #[deprecated = "use `scenarios::fuzz::situations::coverage_targets`"]
     pub fn can_meet(self, fault: &Fault) -> bool {
         (fault.target().is_none() || self != Self::NoCluster) && fault.trigger_call().is_none()
@@ -399,9 +401,9 @@ impl FaultTarget {
 }
 
 impl FaultVictim {
-    #[deprecated = "renamed to `current_pod`"]
+    #[deprecated = "renamed to `with_current_pods`"]
     pub fn successor(&self, look: &Observation) -> Option<Self> {
-        self.current_pod(look)
+        self.with_current_pods(look)
     }
 }
 
@@ -454,9 +456,9 @@ impl ObservedCluster {
 }
 
 impl OperatorInterceptor {
-    #[deprecated = "renamed to `cancel_kills`"]
+    #[deprecated = "renamed to `cancel_operator_kills`"]
     pub fn forget_kills(&self) {
-        self.cancel_kills()
+        self.cancel_operator_kills()
     }
 
     #[deprecated = "renamed to `add_rule`"]
@@ -473,9 +475,9 @@ impl OperatorInterceptor {
         self.remove_rule(number)
     }
 
-    #[deprecated = "renamed to `redirect_reads`"]
+    #[deprecated = "renamed to `redirect_cache_reads`"]
     pub fn read_from(&self, server: Option<String>) {
-        self.redirect_reads(server)
+        self.redirect_cache_reads(server)
     }
 
     #[deprecated = "renamed to `set_watches_paused`"]
@@ -483,9 +485,9 @@ impl OperatorInterceptor {
         self.set_watches_paused(silent)
     }
 
-    #[deprecated = "renamed to `situation_counts`"]
+    #[deprecated = "renamed to `coverage_counts`"]
     pub fn situations(&self) -> BTreeMap<String, u64> {
-        self.situation_counts()
+        self.coverage_counts()
     }
 }
 
@@ -531,10 +533,10 @@ impl Traffic {
     }
 }
 
-impl TriggerSituation {
-    #[deprecated = "renamed to `holds_in`"]
+impl AwaitedClusterState {
+    #[deprecated = "renamed to `is_present_in`"]
     pub fn is_seen(self, look: &Observation) -> bool {
-        self.holds_in(look)
+        self.is_present_in(look)
     }
 }
 
@@ -554,7 +556,158 @@ impl Watcher {
 
 impl WriteRateTracker {
     #[deprecated = "renamed to `record_write`"]
-    pub fn written(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
+    pub fn written(&mut self, object: &str, at: Duration) -> Option<ForbiddenBehavior> {
         self.record_write(object, at)
     }
+}
+
+impl crate::destructive_call::DataPlacement {
+    #[deprecated = "renamed to `data_on_claims`"]
+    pub fn data_on<'a>(
+        &'a self,
+        claims: &'a std::collections::BTreeSet<String>,
+    ) -> impl Iterator<Item = (&'a str, &'a crate::destructive_call::MemberData)> {
+        self.data_on_claims(claims)
+    }
+}
+
+impl crate::faults::Fault {
+    #[deprecated = "renamed to `with_target`"]
+    pub fn hitting(self, target: crate::targeting::FaultTarget) -> Self {
+        self.with_target(target)
+    }
+
+    #[deprecated = "renamed to `with_duration`"]
+    pub fn lasting(self, span: crate::Span) -> Self {
+        self.with_duration(span)
+    }
+
+    #[deprecated = "renamed to `with_trigger_call`"]
+    pub fn at(self, nth: u32, call: crate::targeting::OperatorCall) -> Self {
+        self.with_trigger_call(nth, call)
+    }
+
+    #[deprecated = "renamed to `one_of_each_kind`"]
+    pub fn kinds() -> Vec<Self> {
+        Self::one_of_each_kind()
+    }
+
+    #[deprecated = "renamed to `kind_name`"]
+    pub fn kind(&self) -> String {
+        self.kind_name()
+    }
+
+    #[deprecated = "renamed to `traffic_factor`"]
+    pub fn factor(&self) -> Option<u32> {
+        self.traffic_factor()
+    }
+}
+
+impl crate::history::History {
+    #[deprecated = "renamed to `acknowledged_puts`"]
+    pub fn acknowledged(&self) -> impl Iterator<Item = (&crate::history::RecordedPut, i64)> {
+        self.acknowledged_puts()
+    }
+}
+
+impl crate::world::ActiveFault {
+    #[deprecated = "renamed to `add_undo`"]
+    pub fn ends_by(&self, end: impl Fn() + Send + Sync + 'static) {
+        self.add_undo(end)
+    }
+}
+
+impl crate::world::OperatorInterceptor {
+    #[deprecated = "renamed to `forbidden_requests`"]
+    pub fn forbidden_acts(&self) -> Vec<crate::observation::ForbiddenBehavior> {
+        self.forbidden_requests()
+    }
+
+    #[deprecated = "renamed to `schedule_operator_kill`"]
+    pub fn kill_at(
+        &self,
+        timing: crate::targeting::CallTiming,
+        nth: u32,
+        call: crate::targeting::OperatorCall,
+    ) {
+        self.schedule_operator_kill(timing, nth, call)
+    }
+}
+
+impl crate::targeting::victim::FaultTarget {
+    #[deprecated = "renamed to `find_victim_pair`"]
+    pub fn find_link(
+        self,
+        other: Self,
+        observed: &crate::Observation,
+    ) -> Option<crate::targeting::victim::FaultVictim> {
+        self.find_victim_pair(other, observed)
+    }
+
+    #[deprecated = "renamed to `selects_multiple_members`"]
+    pub fn is_group(self) -> bool {
+        self.selects_multiple_members()
+    }
+}
+
+impl crate::world::SimPods {
+    #[deprecated = "renamed to `disks_of_pod`"]
+    pub fn disks(&self, of: &crate::targeting::FaultVictim) -> Vec<simulator::etcd::Disk> {
+        self.disks_of_pod(of)
+    }
+}
+
+impl crate::world::CallCounts {
+    #[deprecated = "renamed to `increase_since`"]
+    pub fn since(&self, earlier: &Self) -> Self {
+        self.increase_since(earlier)
+    }
+
+    #[deprecated = "renamed to `total_write_count`"]
+    pub fn writes(&self) -> u64 {
+        self.total_write_count()
+    }
+}
+
+impl crate::mutants::card::BugScore {
+    #[deprecated = "renamed to `was_bug_detected`"]
+    pub fn is_found(&self) -> bool {
+        self.was_bug_detected()
+    }
+}
+
+impl crate::observation::ObservedCluster {
+    #[deprecated = "renamed to `condition_status`"]
+    pub fn condition(&self, kind: &str) -> Option<bool> {
+        self.condition_status(kind)
+    }
+}
+
+impl crate::observation::MemberList {
+    #[deprecated = "renamed to `voter_ids`"]
+    pub fn voters(&self) -> std::collections::BTreeSet<u64> {
+        self.voter_ids()
+    }
+}
+
+impl crate::observation::Observation {
+    #[deprecated = "renamed to `member_statuses`"]
+    pub fn members(&self) -> impl Iterator<Item = &crate::observation::MemberStatus> {
+        self.member_statuses()
+    }
+}
+
+pub mod invariants_no_empty_successor {
+    #[deprecated]
+    pub use crate::invariants::no_empty_successor::NoEmptyReplacement as NoEmptySuccessor;
+}
+
+pub mod invariants_copies_are_kept {
+    #[deprecated]
+    pub use crate::invariants::copies_are_kept::DataCopiesAreKept as CopiesAreKept;
+}
+
+pub mod text {
+    #[deprecated]
+    pub use crate::text::decode_text as decode;
 }

@@ -88,7 +88,7 @@ impl DataPlacement {
     }
 
     /// Returns the data directories on the volumes of these PVCs, each with its PVC name.
-    pub fn data_on<'a>(
+    pub fn data_on_claims<'a>(
         &'a self,
         claims: &'a BTreeSet<String>,
     ) -> impl Iterator<Item = (&'a str, &'a MemberData)> {

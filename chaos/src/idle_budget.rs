@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 /// The API request rate allowed for an idle operator. Leaves room for renewing watches.
-const MAX_REQUESTS_PER_MINUTE: u64 = 60;
+const MAX_IDLE_REQUESTS_PER_MINUTE: u64 = 60;
 
 /// Checks that the API requests made over an idle period are within the limits. `kubernetes` counts requests by `VERB
 /// resource`.
@@ -34,7 +34,7 @@ pub fn check_idle_requests(
     let counted = kubernetes.iter().filter(|(call, _)| !call.ends_with(" leases"));
     let requests: u64 = counted.map(|(_, count)| count).sum();
     let minutes = during.as_secs().div_ceil(60).max(1);
-    if requests > MAX_REQUESTS_PER_MINUTE * minutes {
+    if requests > MAX_IDLE_REQUESTS_PER_MINUTE * minutes {
         let seconds = during.as_secs();
         return Err(format!(
             "the operator made {requests} requests to the API server in {seconds} s"

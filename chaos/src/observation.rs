@@ -28,7 +28,7 @@ pub struct Observation {
     /// Whether a fault keeps the operator from working, so that the status may be stale.
     pub hindered: bool,
     /// The forbidden operator behaviour detected so far.
-    pub forbidden_acts: Vec<ForbiddenAct>,
+    pub forbidden_acts: Vec<ForbiddenBehavior>,
     /// The calls that can destroy data that the operator made since the last observation. Empty if not recordable.
     pub destructive_calls: Vec<DestructiveCall>,
     /// When the user last deleted the EtcdCluster on purpose. A tool that deletes and recreates it does not count.
@@ -45,7 +45,7 @@ pub struct Observation {
 
 /// Behaviour that is never acceptable from an operator or its pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ForbiddenAct {
+pub enum ForbiddenBehavior {
     /// A delete request without a UID precondition.
     BlindDeletion(String),
     /// Repeated writes to the same object in a hot loop.
@@ -131,7 +131,7 @@ impl Condition {
 impl ObservedCluster {
     /// Returns the status of the condition of type `kind`, or `None` if it is unknown or absent.
     #[must_use]
-    pub fn condition(&self, kind: &str) -> Option<bool> {
+    pub fn condition_status(&self, kind: &str) -> Option<bool> {
         self.conditions.iter().find(|it| it.kind == kind)?.holds
     }
 
@@ -215,7 +215,7 @@ impl MemberStatus {
 
 impl MemberList {
     #[must_use]
-    pub fn voters(&self) -> BTreeSet<u64> {
+    pub fn voter_ids(&self) -> BTreeSet<u64> {
         self.members.iter().filter(|member| !member.learner).map(|member| member.id).collect()
     }
 
@@ -227,7 +227,7 @@ impl MemberList {
 
 impl Observation {
     /// Returns the status of every member that answered, including external members.
-    pub fn members(&self) -> impl Iterator<Item = &MemberStatus> {
+    pub fn member_statuses(&self) -> impl Iterator<Item = &MemberStatus> {
         self.all_pods().filter_map(|pod| pod.member.as_ref())
     }
 
@@ -240,7 +240,7 @@ impl Observation {
     /// requested a restore and `member` is no voter. Takes the voters from `call` if known, else from `self`.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
-        let listed = || self.newest_member_list().map(|(_, list)| list.voters());
+        let listed = || self.newest_member_list().map(|(_, list)| list.voter_ids());
         let voters = call.before.voters.clone().or_else(listed);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
@@ -248,8 +248,9 @@ impl Observation {
     /// Returns the applied index and member list of the most up-to-date member that reported a list.
     #[must_use]
     pub fn newest_member_list(&self) -> Option<(u64, &MemberList)> {
-        let lists =
-            self.members().filter_map(|member| Some((member.applied, member.list.as_ref()?)));
+        let lists = self
+            .member_statuses()
+            .filter_map(|member| Some((member.applied, member.list.as_ref()?)));
         lists.max_by_key(|(applied, _)| *applied)
     }
 }

@@ -79,7 +79,7 @@ impl Observation {
             let list = list.filter(|list| list.linearizable);
             let list =
                 list.ok_or_else(|| format!("{} returned no linearizable member list", pod.name))?;
-            if list.ids() != ids || list.voters() != ids {
+            if list.ids() != ids || list.voter_ids() != ids {
                 let name = &pod.name;
                 return Err(format!("the member list of {name} differs from the running voters"));
             }

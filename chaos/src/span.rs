@@ -25,7 +25,7 @@ const UNIT_ALIASES: [(&str, &[&str]); 5] = [
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// The day unit in milliseconds. It is accepted when parsing, but a day is printed as `24h`.
-const DAY: (&str, u64) = ("d", 24 * 3_600_000);
+const DAY_UNIT: (&str, u64) = ("d", 24 * 3_600_000);
 
 impl Span {
     pub const SECOND: Self = Self { millis: 1_000 };
@@ -79,7 +79,7 @@ fn parse_first_component(text: &str) -> (Option<u64>, &str) {
     let unit = unit.trim();
     let alias = UNIT_ALIASES.iter().find(|(_, aliases)| aliases.contains(&unit));
     let unit = alias.map_or(unit, |(unit, _)| unit);
-    let known = UNITS.into_iter().chain([DAY]).find(|(name, _)| *name == unit);
+    let known = UNITS.into_iter().chain([DAY_UNIT]).find(|(name, _)| *name == unit);
     (known.and_then(|(_, millis)| decimal_to_millis(number, millis)), rest)
 }
 

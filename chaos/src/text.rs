@@ -4,6 +4,7 @@
 //! Invariants: any other encoding is rejected with a line number, never guessed; text inside straight quotes is not
 //! changed.
 
+pub use crate::compat::text::*;
 use std::{fs, io, path::Path};
 
 #[derive(Debug, thiserror::Error)]
@@ -20,14 +21,14 @@ pub enum ReadTextError {
 /// # Errors
 /// See [`ReadTextError`].
 pub fn read_file(path: &Path) -> Result<String, ReadTextError> {
-    decode(&fs::read(path)?)
+    decode_text(&fs::read(path)?)
 }
 
 /// Decodes UTF-8 or UTF-16 bytes and normalizes line endings to `\n`.
 ///
 /// # Errors
 /// Returns [`ReadTextError::Encoding`] for any other encoding.
-pub fn decode(bytes: &[u8]) -> Result<String, ReadTextError> {
+pub fn decode_text(bytes: &[u8]) -> Result<String, ReadTextError> {
     Ok(decode_unicode(bytes)?.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
@@ -58,7 +59,7 @@ fn decode_utf8(bytes: &[u8]) -> Result<String, ReadTextError> {
 
 /// Whether `c` is whitespace or a zero-width character.
 #[must_use]
-pub fn is_blank(c: char) -> bool {
+pub fn is_whitespace_or_zero_width(c: char) -> bool {
     c.is_whitespace() || is_invisible(c)
 }
 
@@ -165,13 +166,13 @@ mod tests {
             text.replace('\n', "\r\n").into_bytes(),
             text.replace('\n', "\r").into_bytes(),
         ] {
-            assert_eq!(decode(&saved).expect("text"), text);
+            assert_eq!(decode_text(&saved).expect("text"), text);
         }
     }
 
     #[test]
     fn rejects_other_encodings_with_line_number() {
-        let error = decode(b"one\ntwo \x93quoted\x94\n").expect_err("Windows-1252");
+        let error = decode_text(b"one\ntwo \x93quoted\x94\n").expect_err("Windows-1252");
         assert!(error.to_string().contains("line 2"), "{error}");
     }
 }

@@ -4,6 +4,8 @@
 
 pub mod root {
     #[deprecated]
+    pub use crate::TracedViolation as Violation;
+    #[deprecated]
     pub use crate::{
         BrokenRule as Broken, MAX_MEMBERS as SLOTS, SearchBounds as Bounds,
         SearchProgress as Progress, SearchReport as Report,
@@ -12,8 +14,10 @@ pub mod root {
 
 pub mod trust {
     #[deprecated]
+    pub use crate::trust::SigningCa as Signer;
+    #[deprecated]
     pub use crate::trust::{
-        RotationRule as Rule, SignerSet as Seal, TrustReport as Found, check_rotation as check,
-        next_certificates as next,
+        CertRotationReport as Found, CertificateSigners as Seal, RotationRule as Rule,
+        check_certificate_rotation as check, next_rotation_step as next,
     };
 }

@@ -7,9 +7,9 @@
 use crate::{
     decision::DecisionCache,
     fingerprint_set::FingerprintSet,
-    operator_view::{OperatorView, StateAge},
+    operator_view::{OperatorView, TimeSinceChange},
     packed::PackedWorld,
-    reconcile::{ReconcilePass, run_pass},
+    reconcile::{ReconcilePass, run_reconcile_pass},
     safety::BrokenRule,
     steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
     world::{
@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-const MAX_RUN_STEPS: usize = 1_000;
+const MAX_STEPS_TO_CONVERGE: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StepPriority {
@@ -56,8 +56,8 @@ impl ConvergenceChecker {
         world: &World,
         decisions: &mut DecisionCache<'_>,
     ) -> Result<(), ConvergenceFailure> {
-        let start = without_faults(world);
-        if is_only_volume_terminating(&start) {
+        let start = with_faults_cleared(world);
+        if is_sole_voter_pvc_terminating(&start) {
             return Ok(());
         }
         for (schedule, converging) in &mut self.by_schedule {
@@ -72,7 +72,7 @@ impl ConvergenceChecker {
                 path.push(fingerprint);
                 let end = match next_step(&world, *schedule, decisions) {
                     Some((step, Err(broken))) => (Some(step), broken),
-                    Some((step, Ok(next))) if path.len() < MAX_RUN_STEPS => {
+                    Some((step, Ok(next))) if path.len() < MAX_STEPS_TO_CONVERGE => {
                         taken.push((step, world));
                         world = next;
                         continue;
@@ -93,7 +93,7 @@ impl ConvergenceChecker {
 
 /// Whether the cluster has a single voter and that voter's PVC is being deleted. The operator cannot save the data, so
 /// it reports the problem and waits for the user.
-fn is_only_volume_terminating(world: &World) -> bool {
+fn is_sole_voter_pvc_terminating(world: &World) -> bool {
     let mut voters = world.voters();
     match (voters.next(), voters.next()) {
         (Some(only), None) => world.kube.slots[only].claim == Claim::Going,
@@ -102,7 +102,7 @@ fn is_only_volume_terminating(world: &World) -> bool {
 }
 
 /// Returns `world` with fresh caches, a valid spec, no pending proposal and no fault or edit budget.
-fn without_faults(world: &World) -> World {
+fn with_faults_cleared(world: &World) -> World {
     let mut start = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
     start.kube.bad = false;
     match start.pending {
@@ -118,18 +118,18 @@ fn next_step(
 ) -> Option<(Step, StepResult)> {
     let mut reconcile = |age| {
         let pass = ReconcilePass::fault_free(age);
-        Some((Step::Pass(pass), run_pass(world, pass, decisions)?))
+        Some((Step::Pass(pass), run_reconcile_pass(world, pass, decisions)?))
     };
     let next_enabled = match schedule {
         StepPriority::World => {
-            next_environment_step(world).or_else(|| reconcile(StateAge::Settled))
+            next_environment_step(world).or_else(|| reconcile(TimeSinceChange::Settled))
         }
         StepPriority::Operator => {
-            reconcile(StateAge::Settled).or_else(|| next_environment_step(world))
+            reconcile(TimeSinceChange::Settled).or_else(|| next_environment_step(world))
         }
     };
     // Timeouts expire only when no other step is enabled.
-    next_enabled.or_else(|| reconcile(StateAge::Old))
+    next_enabled.or_else(|| reconcile(TimeSinceChange::Old))
 }
 
 fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
@@ -148,7 +148,7 @@ fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
 /// Whether the cluster matches the spec and the planner has nothing to do or wait for.
 fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
     let size = usize::from(world.kube.size);
-    let view = OperatorView::from_world(world, StateAge::Settled, None);
+    let view = OperatorView::from_world(world, TimeSinceChange::Settled, None);
     let matches_spec = if size == 0 {
         world.kube.slots.iter().all(|seen| seen.pod == Pod::None)
     } else {
@@ -182,7 +182,7 @@ fn is_ordinal_unused(member: &MemberState, seen: &OrdinalObjects) -> bool {
 }
 
 fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
-    let view = OperatorView::from_world(world, StateAge::Old, None);
+    let view = OperatorView::from_world(world, TimeSinceChange::Old, None);
     let plan = decisions.describe_plan(&view);
     format!("{world}\n     operator's plan after ten minutes: {plan}")
 }

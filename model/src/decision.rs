@@ -19,10 +19,10 @@ use operator::{
 };
 
 use crate::{
-    operator_view::{NOW, OperatorView},
+    operator_view::{FIXED_PLANNER_TIME, OperatorView},
     packed::hash_words,
-    translate::Translator,
-    world::{File, MAX_MEMBERS, StatusRecord},
+    translate::PlannerTranslator,
+    world::{File, MAX_MEMBERS, MemberStatusEntry},
 };
 
 /// A planner function: the real one, or one with a planted bug.
@@ -41,14 +41,14 @@ pub enum ModelAction {
 
 /// A plan and the resulting status, in the model's types.
 #[derive(Clone, Debug)]
-pub struct Decision {
+pub struct PlannerDecision {
     pub replicas: Option<u8>,
     pub files: Option<[File; MAX_MEMBERS]>,
     pub act: Option<ModelAction>,
     /// If the plan creates the cluster by preparing data directories on the volumes, the number of members to prepare.
     pub seeds: Option<u8>,
     /// The member entries of the resulting status.
-    pub records: [StatusRecord; MAX_MEMBERS],
+    pub records: [MemberStatusEntry; MAX_MEMBERS],
     /// Whether the EtcdCluster status that this reconcile pass writes contains the etcd cluster ID.
     pub has_id: bool,
     /// Whether the plan has no action and waits for nothing.
@@ -59,17 +59,17 @@ pub struct Decision {
 
 pub struct DecisionCache<'a> {
     planner: Planner<'a>,
-    translator: Translator,
+    translator: PlannerTranslator,
     learner_limit: usize,
     by_view: HashMap<u128, u32, BuildHasherDefault<DeterministicHasher>>,
-    all: Vec<Decision>,
+    all: Vec<PlannerDecision>,
 }
 
 impl<'a> DecisionCache<'a> {
     pub fn new(planner: Planner<'a>, version: EtcdVersion) -> Self {
         Self {
             planner,
-            translator: Translator::new(version),
+            translator: PlannerTranslator::new(version),
             learner_limit: version.learner_limit(),
             by_view: HashMap::default(),
             all: Vec::new(),
@@ -87,7 +87,7 @@ impl<'a> DecisionCache<'a> {
     }
 
     /// Returns what the planner decides when it observes `view`. Runs the planner only if the result is not cached.
-    pub fn decision_for(&mut self, view: &OperatorView) -> &Decision {
+    pub fn decision_for(&mut self, view: &OperatorView) -> &PlannerDecision {
         let key = view.cache_key();
         let index = match self.by_view.get(&key) {
             Some(index) => *index,
@@ -113,22 +113,22 @@ impl<'a> DecisionCache<'a> {
     }
 
     fn run_planner(&self, view: &OperatorView) -> (&Desired, Observed, Plan) {
-        let desired = self.translator.desired(view);
-        let observed = self.translator.observed(view);
-        let plan = (self.planner)(desired, &observed, NOW);
+        let desired = self.translator.desired_state_for(view);
+        let observed = self.translator.observed_state_for(view);
+        let plan = (self.planner)(desired, &observed, FIXED_PLANNER_TIME);
         (desired, observed, plan)
     }
 
-    fn compute_decision(&self, view: &OperatorView) -> Decision {
+    fn compute_decision(&self, view: &OperatorView) -> PlannerDecision {
         let (desired, observed, plan) = self.run_planner(view);
-        let mut records = [StatusRecord::NONE; MAX_MEMBERS];
-        for member in report::member_statuses(desired, &observed, NOW) {
+        let mut records = [MemberStatusEntry::NONE; MAX_MEMBERS];
+        for member in report::member_statuses(desired, &observed, FIXED_PLANNER_TIME) {
             if let Some((slot, record)) = self.translator.parse_member_status(&member) {
                 records[slot] = record;
             }
         }
         let finding = audit(desired, &observed, &plan).into_iter().next();
-        Decision {
+        PlannerDecision {
             replicas: plan.replicas.map(|count| u8::try_from(count).unwrap_or(u8::MAX)),
             files: plan.config.as_ref().map(|files| self.translator.classify_config_files(files)),
             act: plan.action.as_ref().map(to_model_action),

@@ -74,7 +74,11 @@ impl World {
 
     /// Whether etcd accepts this membership change. It adds a member only while all voters are connected, and removes a
     /// voter only if a connected majority remains.
-    pub fn accepts_change(&self, change: MembershipChange, learner_limit: usize) -> bool {
+    pub fn accepts_membership_change(
+        &self,
+        change: MembershipChange,
+        learner_limit: usize,
+    ) -> bool {
         let voters = self.voters().count();
         self.has_leader()
             && match change {
@@ -102,7 +106,7 @@ impl World {
     }
 
     /// Commits `change`. Adding at an occupied ordinal, or changing a member that is gone, has no effect.
-    pub fn apply_change(&mut self, change: MembershipChange) {
+    pub fn commit_membership_change(&mut self, change: MembershipChange) {
         match change {
             MembershipChange::Add(slot) => {
                 let member = &mut self.members[usize::from(slot)];
@@ -131,10 +135,10 @@ impl World {
         {
             self.pending = None;
         }
-        self.stop_container(slot);
-        mark_member_removed(&mut self.kube.slots[slot]);
+        self.mark_container_crashed(slot);
+        mark_entry_and_file_stale(&mut self.kube.slots[slot]);
         if let Some(cache) = &mut self.cache {
-            mark_member_removed(&mut cache.kube.slots[slot]);
+            mark_entry_and_file_stale(&mut cache.kube.slots[slot]);
         }
     }
 
@@ -210,13 +214,13 @@ impl World {
     pub fn lose_data(&self, slot: usize) -> Option<Self> {
         self.step_if(self.members[slot].data == Data::Here, |world| {
             world.members[slot].lose_data();
-            world.stop_container(slot);
+            world.mark_container_crashed(slot);
             world.bootstrap_or_drop_leader();
         })
     }
 
     /// Marks the member's container as crashed if it is running.
-    pub fn stop_container(&mut self, slot: usize) {
+    pub fn mark_container_crashed(&mut self, slot: usize) {
         let pod = &mut self.kube.slots[slot].pod;
         if *pod == Pod::Running {
             *pod = Pod::Crashed;
@@ -245,7 +249,7 @@ impl MemberState {
     }
 }
 
-fn mark_member_removed(seen: &mut OrdinalObjects) {
+fn mark_entry_and_file_stale(seen: &mut OrdinalObjects) {
     if seen.record.member_ref == RecordedMember::Present {
         seen.record.member_ref = RecordedMember::Earlier;
         seen.record.volume = Volume::None;

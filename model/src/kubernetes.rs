@@ -30,7 +30,7 @@ impl World {
     }
 
     /// Step: the StatefulSet controller deletes a pod whose ordinal is beyond the replica count.
-    pub fn scale_down(&self, slot: usize) -> Option<Self> {
+    pub fn delete_excess_pod(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         let beyond = slot >= usize::from(set.replicas);
         if beyond { self.delete_pod(slot) } else { None }
@@ -83,7 +83,7 @@ impl World {
     /// Fault: a container exits for a reason unrelated to its data.
     pub fn crash_container(&self, slot: usize) -> Option<Self> {
         self.step_if(self.is_running(slot), |world| {
-            world.stop_container(slot);
+            world.mark_container_crashed(slot);
             world.bootstrap_or_drop_leader();
         })
     }

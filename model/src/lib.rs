@@ -34,5 +34,5 @@ mod world;
 pub use crate::compat::root::*;
 pub use decision::Planner;
 pub use safety::BrokenRule;
-pub use search::{SearchBounds, SearchProgress, SearchReport, Violation, search};
+pub use search::{SearchBounds, SearchProgress, SearchReport, TracedViolation, search};
 pub use world::MAX_MEMBERS;

@@ -42,14 +42,17 @@ struct Arguments {
 
 #[expect(clippy::disallowed_methods, reason = "progress is reported in real time")]
 fn main() -> ExitCode {
-    operator::manager::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_on_broken_pipe();
     let Arguments { sizes, edits, faults, version, states, trust } = Arguments::parse();
     if usize::from(sizes) > MAX_MEMBERS || edits > 7 || faults > 7 {
         eprintln!("--sizes must be at most {MAX_MEMBERS}, and --edits and --faults at most 7");
         return ExitCode::from(64);
     }
     if trust {
-        return print_trust_report(&trust::check_rotation(&trust::next_certificates, edits));
+        return print_cert_rotation_report(&trust::check_certificate_rotation(
+            &trust::next_rotation_step,
+            edits,
+        ));
     }
     let bounds = SearchBounds { largest: sizes, edits, faults, version, states };
     let start = Instant::now();
@@ -64,7 +67,7 @@ fn main() -> ExitCode {
     print_report(&report)
 }
 
-fn print_trust_report(found: &trust::TrustReport) -> ExitCode {
+fn print_cert_rotation_report(found: &trust::CertRotationReport) -> ExitCode {
     println!("{} states", found.worlds);
     let Some((refused, steps)) = &found.refused else {
         println!("checked every state within the bounds: no TLS connection is rejected");

@@ -10,11 +10,11 @@ use crate::{
 };
 
 /// The fixed time that every planner call receives.
-pub const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
+pub const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
 /// The time since the cluster last changed. The model also uses it as every pod's age, learner's age and downtime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StateAge {
+pub enum TimeSinceChange {
     /// One second: shorter than every timeout of the planner.
     Young,
     /// 30 seconds: longer than the planner's brief waits, but shorter than the timeouts after which it gives up.
@@ -23,7 +23,7 @@ pub enum StateAge {
     Old,
 }
 
-impl StateAge {
+impl TimeSinceChange {
     pub const ALL: [Self; 3] = [Self::Young, Self::Settled, Self::Old];
 
     pub fn duration(self) -> SignedDuration {
@@ -42,21 +42,21 @@ pub struct OperatorView {
     pub answers: [bool; MAX_MEMBERS],
     pub leader: Option<u8>,
     pub kube: KubeState,
-    pub age: StateAge,
+    pub age: TimeSinceChange,
 }
 
 impl OperatorView {
     /// Builds what the operator observes of `world`. A member answers the operator only if it is running, the
     /// operator's cache has its current pod, and its ordinal is not `unreachable`.
     #[must_use]
-    pub fn from_world(world: &World, age: StateAge, unreachable: Option<usize>) -> Self {
-        let kube = *world.cached_kube();
+    pub fn from_world(world: &World, age: TimeSinceChange, unreachable: Option<usize>) -> Self {
+        let kube = *world.cached_kube_state();
         Self {
             members: world.members,
             answers: std::array::from_fn(|slot| {
                 Some(slot) != unreachable
                     && world.is_running(slot)
-                    && world.is_same_pod(slot)
+                    && world.is_cached_pod_current(slot)
                     && !matches!(kube.slots[slot].pod, Pod::Pending | Pod::None)
             }),
             leader: world.leader,
@@ -71,7 +71,7 @@ impl OperatorView {
         let (mut low, mut high) = (BitWriter::new(), BitWriter::new());
         for slot in ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };
-            packed::pack_objects(writer, &self.kube.slots[slot]);
+            packed::pack_ordinal_objects(writer, &self.kube.slots[slot]);
             // The operator cannot observe whether a member has its data.
             writer.write_bits(self.members[slot].role.number(), 2);
             writer.write_bits(self.members[slot].published.number(), 2);

@@ -3,9 +3,9 @@
 //! Invariants: packing is lossless, so two states are equal exactly when their packed forms are.
 
 use crate::world::{
-    Claim, Data, File, KubeState, MAX_MEMBERS, MemberState, MembershipChange, OrdinalObjects, Pod,
-    Published, RecordedMember, RemainingBudget, Role, StaleCache, StatefulSetState, StatusRecord,
-    Template, Volume, World, ordinals,
+    Claim, Data, File, KubeState, MAX_MEMBERS, MemberState, MemberStatusEntry, MembershipChange,
+    OrdinalObjects, Pod, Published, RecordedMember, RemainingBudget, Role, StaleCache,
+    StatefulSetState, Template, Volume, World, ordinals,
 };
 
 /// A bit-packed [`World`]: one word per ordinal and one for the cluster-wide state.
@@ -51,7 +51,7 @@ impl BitReader {
     }
 }
 
-const NO_LEADER: u64 = 7;
+const PACKED_NO_LEADER: u64 = 7;
 
 impl PackedWorld {
     #[must_use]
@@ -60,9 +60,9 @@ impl PackedWorld {
         for slot in ordinals() {
             let mut writer = BitWriter::new();
             pack_member(&mut writer, &world.members[slot]);
-            pack_objects(&mut writer, &world.kube.slots[slot]);
+            pack_ordinal_objects(&mut writer, &world.kube.slots[slot]);
             if let Some(cache) = &world.cache {
-                pack_objects(&mut writer, &cache.kube.slots[slot]);
+                pack_ordinal_objects(&mut writer, &cache.kube.slots[slot]);
                 writer.write_bits(u64::from(cache.same_pod[slot]), 1);
                 writer.write_bits(u64::from(cache.same_claim[slot]), 1);
             }
@@ -92,7 +92,7 @@ impl PackedWorld {
             members: [MemberState::NONE; MAX_MEMBERS],
             kube,
             cache: None,
-            leader: (leader != NO_LEADER).then(|| u8::try_from(leader).unwrap_or(0)),
+            leader: (leader != PACKED_NO_LEADER).then(|| u8::try_from(leader).unwrap_or(0)),
             formed,
             pending: match kind {
                 1 => Some(MembershipChange::Add(about)),
@@ -105,9 +105,9 @@ impl PackedWorld {
         for slot in ordinals() {
             let mut reader = BitReader(self.0[slot]);
             world.members[slot] = unpack_member(&mut reader);
-            world.kube.slots[slot] = unpack_objects(&mut reader);
+            world.kube.slots[slot] = unpack_ordinal_objects(&mut reader);
             if let Some(cache) = &mut cache {
-                cache.kube.slots[slot] = unpack_objects(&mut reader);
+                cache.kube.slots[slot] = unpack_ordinal_objects(&mut reader);
                 cache.same_pod[slot] = reader.read_bool();
                 cache.same_claim[slot] = reader.read_bool();
             }
@@ -152,7 +152,7 @@ fn unpack_member(reader: &mut BitReader) -> MemberState {
     }
 }
 
-pub(crate) fn pack_objects(writer: &mut BitWriter, seen: &OrdinalObjects) {
+pub(crate) fn pack_ordinal_objects(writer: &mut BitWriter, seen: &OrdinalObjects) {
     writer.write_bits(seen.pod.number(), 3);
     writer.write_bits(seen.template.number(), 2);
     writer.write_bits(seen.claim.number(), 2);
@@ -162,12 +162,12 @@ pub(crate) fn pack_objects(writer: &mut BitWriter, seen: &OrdinalObjects) {
     writer.write_bits(seen.file.number(), 3);
 }
 
-fn unpack_objects(reader: &mut BitReader) -> OrdinalObjects {
+fn unpack_ordinal_objects(reader: &mut BitReader) -> OrdinalObjects {
     OrdinalObjects {
         pod: Pod::from_number(reader.read_bits(3)),
         template: Template::from_number(reader.read_bits(2)),
         claim: Claim::from_number(reader.read_bits(2)),
-        record: StatusRecord {
+        record: MemberStatusEntry {
             member_ref: RecordedMember::from_number(reader.read_bits(2)),
             learner: reader.read_bool(),
             volume: Volume::from_number(reader.read_bits(2)),
@@ -200,7 +200,7 @@ fn unpack_kube_state(reader: &mut BitReader) -> KubeState {
 
 fn pack_cluster_state(world: &World) -> u64 {
     let mut writer = BitWriter::new();
-    writer.write_bits(world.leader.map_or(NO_LEADER, u64::from), 3);
+    writer.write_bits(world.leader.map_or(PACKED_NO_LEADER, u64::from), 3);
     writer.write_bits(u64::from(world.formed), 1);
     let (kind, about) = match world.pending {
         None => (0, 0),

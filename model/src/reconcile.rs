@@ -6,18 +6,19 @@
 use operator::plan::RemovalReason;
 
 use crate::{
-    decision::{Decision, DecisionCache, ModelAction},
-    operator_view::{OperatorView, StateAge},
+    decision::{DecisionCache, ModelAction, PlannerDecision},
+    operator_view::{OperatorView, TimeSinceChange},
     safety::{self, BrokenRule},
     world::{
-        Claim, Data, File, MAX_MEMBERS, MemberState, MembershipChange, Published, RecordedMember,
-        Role, StatefulSetState, StatusRecord, Template, Volume, World, ordinal_to_u8, ordinals,
+        Claim, Data, File, MAX_MEMBERS, MemberState, MemberStatusEntry, MembershipChange,
+        Published, RecordedMember, Role, StatefulSetState, Template, Volume, World, ordinal_to_u8,
+        ordinals,
     },
 };
 
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PassOutcome {
+pub enum ReconcileOutcome {
     /// The pass runs to its end. A failed action has no variant of its own: the operator keeps no record of it.
     Whole,
     /// The API server rejects every write except the status.
@@ -33,21 +34,21 @@ pub enum PassOutcome {
 /// The parameters of one modelled reconcile pass: the age of the state, any unreachable member, and the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePass {
-    pub age: StateAge,
+    pub age: TimeSinceChange,
     /// The ordinal of a member that the operator cannot reach.
     pub unreachable: Option<usize>,
-    pub end: PassOutcome,
+    pub end: ReconcileOutcome,
 }
 
 impl ReconcilePass {
     #[must_use]
-    pub fn fault_free(age: StateAge) -> Self {
-        Self { age, unreachable: None, end: PassOutcome::Whole }
+    pub fn fault_free(age: TimeSinceChange) -> Self {
+        Self { age, unreachable: None, end: ReconcileOutcome::Whole }
     }
 }
 
 /// Simulates one reconcile pass. Returns `None` if the state is unchanged or the outcome `pass.end` is impossible.
-pub fn run_pass(
+pub fn run_reconcile_pass(
     world: &World,
     pass: ReconcilePass,
     decisions: &mut DecisionCache<'_>,
@@ -55,8 +56,8 @@ pub fn run_pass(
     let limit = decisions.learner_limit();
     let decision =
         decisions.decision_for(&OperatorView::from_world(world, pass.age, pass.unreachable));
-    if pass.end == PassOutcome::Late
-        && (world.pending.is_some() || membership_proposal(decision.act).is_none())
+    if pass.end == ReconcileOutcome::Late
+        && (world.pending.is_some() || membership_change_of(decision.act).is_none())
     {
         return None;
     }
@@ -69,35 +70,35 @@ pub fn run_pass(
 
 fn apply_decision(
     world: &World,
-    end: PassOutcome,
-    decision: &Decision,
+    end: ReconcileOutcome,
+    decision: &PlannerDecision,
     limit: usize,
 ) -> Result<World, BrokenRule> {
     if let Some(finding) = &decision.finding {
         return Err(BrokenRule::Audit(finding.clone()));
     }
     let mut after = *world;
-    if end == PassOutcome::WritesRejected {
+    if end == ReconcileOutcome::WritesRejected {
         write_status(world, &mut after, decision);
         return Ok(after);
     }
     if let Some(members) = decision.seeds {
-        seed_cluster(&mut after, members);
+        bootstrap_from_seeded_volumes(&mut after, members);
         return Ok(after);
     }
-    apply_objects(&mut after, decision);
-    safety::check_object_changes(world, &after)?;
-    if end == PassOutcome::CrashAfterApply {
+    write_config_and_stateful_set(&mut after, decision);
+    safety::check_replicas_and_bootstrap(world, &after)?;
+    if end == ReconcileOutcome::CrashAfterApply {
         return Ok(after);
     }
     if let Some(act) = decision.act.filter(|act| preconditions_hold(world, *act)) {
         safety::check_action(world, act, limit)?;
-        match (end, membership_proposal(Some(act))) {
-            (PassOutcome::Late, Some(change)) => after.pending = Some(change),
+        match (end, membership_change_of(Some(act))) {
+            (ReconcileOutcome::Late, Some(change)) => after.pending = Some(change),
             _ => execute_action(&mut after, act, limit),
         }
     }
-    if end != PassOutcome::CrashBeforeStatus {
+    if end != ReconcileOutcome::CrashBeforeStatus {
         write_status(world, &mut after, decision);
     }
     Ok(after)
@@ -105,7 +106,7 @@ fn apply_decision(
 
 /// Models creating a cluster from prepared data: fills the volumes of `members` voters and records the cluster ID. This
 /// is one step, since no member runs meanwhile. Like the real operator, it does nothing if an ID is already recorded.
-fn seed_cluster(world: &mut World, members: u8) {
+fn bootstrap_from_seeded_volumes(world: &mut World, members: u8) {
     if world.kube.has_id {
         return;
     }
@@ -114,7 +115,7 @@ fn seed_cluster(world: &mut World, members: u8) {
             MemberState { role: Role::Voter, published: Published::Name, data: Data::Here };
         let seen = &mut world.kube.slots[slot];
         seen.claim = Claim::Bound;
-        seen.record = StatusRecord {
+        seen.record = MemberStatusEntry {
             member_ref: RecordedMember::Present,
             learner: false,
             volume: Volume::Same,
@@ -128,8 +129,8 @@ fn seed_cluster(world: &mut World, members: u8) {
 
 /// Models the operator writing the ConfigMap and StatefulSet, if they differ from its cached copies. Like the real
 /// operator, it skips a write that would bootstrap an existing cluster or scale to zero from an outdated spec.
-fn apply_objects(world: &mut World, decision: &Decision) {
-    let read = *world.cached_kube();
+fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) {
+    let read = *world.cached_kube_state();
     let differ =
         |files: &[File; MAX_MEMBERS]| ordinals().any(|slot| files[slot] != read.slots[slot].file);
     if let Some(files) = decision.files.filter(differ) {
@@ -157,22 +158,22 @@ fn apply_objects(world: &mut World, decision: &Decision) {
 fn preconditions_hold(world: &World, act: ModelAction) -> bool {
     match act {
         ModelAction::Remove(_, RemovalReason::ScaleDown) => {
-            world.cached_kube().size == world.kube.size
+            world.cached_kube_state().size == world.kube.size
         }
         ModelAction::Remove(slot, RemovalReason::DataLost(_)) => {
             let slot = usize::from(slot);
-            world.is_same_pod(slot) && world.is_same_claim(slot)
+            world.is_cached_pod_current(slot) && world.is_cached_claim_current(slot)
         }
         ModelAction::Restart(slot, _) => {
             let slot = usize::from(slot);
-            let unchanged = world.cached_kube().slots[slot].pod == world.kube.slots[slot].pod;
-            world.is_same_pod(slot) && unchanged
+            let unchanged = world.cached_kube_state().slots[slot].pod == world.kube.slots[slot].pod;
+            world.is_cached_pod_current(slot) && unchanged
         }
         _ => true,
     }
 }
 
-fn membership_proposal(act: Option<ModelAction>) -> Option<MembershipChange> {
+fn membership_change_of(act: Option<ModelAction>) -> Option<MembershipChange> {
     match act? {
         ModelAction::Add(slot) => Some(MembershipChange::Add(slot)),
         ModelAction::Promote(slot) => Some(MembershipChange::Promote(slot)),
@@ -182,9 +183,9 @@ fn membership_proposal(act: Option<ModelAction>) -> Option<MembershipChange> {
 }
 
 fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
-    if let Some(change) = membership_proposal(Some(act)) {
-        if world.accepts_change(change, limit) {
-            world.apply_change(change);
+    if let Some(change) = membership_change_of(Some(act)) {
+        if world.accepts_membership_change(change, limit) {
+            world.commit_membership_change(change);
         }
         return;
     }
@@ -199,7 +200,7 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
         }
         ModelAction::DeleteClaim(slot) => {
             let slot = usize::from(slot);
-            if world.is_same_claim(slot) && world.kube.slots[slot].claim == Claim::Bound {
+            if world.is_cached_claim_current(slot) && world.kube.slots[slot].claim == Claim::Bound {
                 world.kube.slots[slot].claim = Claim::Going;
             }
         }
@@ -209,7 +210,7 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
 
 /// Stores the member status entries from `decision` in `after`. An entry whose member has since been removed becomes
 /// [`RecordedMember::Earlier`]. An entry whose PVC has since been replaced gets [`Volume::Other`].
-fn write_status(before: &World, after: &mut World, decision: &Decision) {
+fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
     for slot in ordinals() {
         let mut record = decision.records[slot];
         let left = decision.act.is_some_and(
@@ -218,13 +219,13 @@ fn write_status(before: &World, after: &mut World, decision: &Decision) {
         if record.member_ref == RecordedMember::Earlier
             || (record.member_ref == RecordedMember::Present && left)
         {
-            record = StatusRecord {
+            record = MemberStatusEntry {
                 member_ref: RecordedMember::Earlier,
                 volume: Volume::None,
                 ..record
             };
         }
-        if record.volume == Volume::Same && !after.is_same_claim(slot) {
+        if record.volume == Volume::Same && !after.is_cached_claim_current(slot) {
             record.volume = Volume::Other;
         }
         after.kube.slots[slot].record = record;

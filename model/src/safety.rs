@@ -72,7 +72,7 @@ pub enum BrokenRule {
 }
 
 /// Checks that a reconcile pass neither scales away a member that has data nor bootstraps an existing cluster again.
-pub fn check_object_changes(before: &World, after: &World) -> Result<(), BrokenRule> {
+pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(), BrokenRule> {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
     if before.kube.size > 0 && replicas < pods(before) {
@@ -108,7 +108,7 @@ pub fn check_action(
             let at = usize::from(slot);
             let needed = world.members[at].role != Role::None
                 && world.members[at].data == Data::Here
-                && world.is_same_claim(at);
+                && world.is_cached_claim_current(at);
             if needed {
                 return Err(BrokenRule::MembersVolume(slot));
             }
@@ -189,7 +189,7 @@ fn check_restart(world: &World, slot: u8, why: RestartReason) -> Result<(), Brok
     if world.running_voter_count() < world.voters().count() {
         return Err(BrokenRule::RestartBesideSick(slot));
     }
-    if why.can_wait() && world.learner_count() > 0 {
+    if why.can_be_postponed() && world.learner_count() > 0 {
         return Err(BrokenRule::RestartBesideLearner(slot));
     }
     Ok(())
@@ -244,7 +244,7 @@ mod tests {
         assert_eq!(remove(&three, data_loss_removal()), Err(BrokenRule::RemovedWithData(2)));
         let dead = modified(three, |world| world.members[2].data = Data::Lost);
         assert_eq!(remove(&dead, data_loss_removal()), Ok(()));
-        let degraded = modified(shrinking, |world| world.stop_container(1));
+        let degraded = modified(shrinking, |world| world.mark_container_crashed(1));
         let no_quorum = Err(BrokenRule::Quorum { live: 1, voters: 2 });
         assert_eq!(remove(&degraded, RemovalReason::ScaleDown), no_quorum);
     }
@@ -273,7 +273,7 @@ mod tests {
             check_action(world, ModelAction::Restart(1, RestartReason::Outdated), 1)
         };
         assert_eq!(restart(&running_cluster(3)), Ok(()));
-        let one_down = modified(running_cluster(3), |world| world.stop_container(2));
+        let one_down = modified(running_cluster(3), |world| world.mark_container_crashed(2));
         assert_eq!(restart(&one_down), Err(BrokenRule::RestartBesideSick(1)));
         let growing = modified(running_cluster(3), |world| world.members[3].role = Role::Learner);
         assert_eq!(restart(&growing), Err(BrokenRule::RestartBesideLearner(1)));
@@ -291,10 +291,10 @@ mod tests {
             world.kube.set = Some(StatefulSetState { replicas: 2, template: Template::Good });
         });
         let too_few = Err(BrokenRule::PodsBelowMembers { replicas: 2, slot: 2 });
-        assert_eq!(check_object_changes(&three, &fewer), too_few);
+        assert_eq!(check_replicas_and_bootstrap(&three, &fewer), too_few);
         let again = modified(three, |world| world.kube.slots[0].file = File::New);
-        assert_eq!(check_object_changes(&three, &again), Err(BrokenRule::SecondBirth(0)));
-        assert_eq!(check_object_changes(&three, &three), Ok(()));
+        assert_eq!(check_replicas_and_bootstrap(&three, &again), Err(BrokenRule::SecondBirth(0)));
+        assert_eq!(check_replicas_and_bootstrap(&three, &three), Ok(()));
     }
 
     #[test]

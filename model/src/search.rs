@@ -45,12 +45,12 @@ pub struct SearchReport {
     pub progress: SearchProgress,
     /// Whether every state within the bounds was visited.
     pub complete: bool,
-    pub violation: Option<Violation>,
+    pub violation: Option<TracedViolation>,
 }
 
 /// A broken rule, with the trace that leads to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
+pub struct TracedViolation {
     pub broken: BrokenRule,
     /// A description of each step from the initial state, and of the state after it.
     pub trace: Vec<(String, String)>,
@@ -64,7 +64,7 @@ struct VisitedStates {
 }
 
 impl VisitedStates {
-    fn add(&mut self, print: u64, from: u32) -> Option<u32> {
+    fn insert_if_new(&mut self, print: u64, from: u32) -> Option<u32> {
         self.prints.insert(print).then(|| {
             self.in_order.push(print);
             self.from.push(from);
@@ -103,7 +103,7 @@ pub fn search(
     on_progress: &mut dyn FnMut(&SearchProgress),
 ) -> SearchReport {
     assert!(usize::from(bounds.largest) <= MAX_MEMBERS, "at most {MAX_MEMBERS} members");
-    let mut search = Search {
+    let mut search = StateSpaceSearch {
         bounds: *bounds,
         decisions: DecisionCache::new(planner, bounds.version),
         convergence: ConvergenceChecker::new(),
@@ -119,7 +119,7 @@ pub fn search(
     }
 }
 
-struct Search<'a> {
+struct StateSpaceSearch<'a> {
     bounds: SearchBounds,
     decisions: DecisionCache<'a>,
     convergence: ConvergenceChecker,
@@ -128,7 +128,7 @@ struct Search<'a> {
 }
 
 /// A rule violation, with only the steps after `state`. The steps that lead to `state` are reconstructed later.
-struct UntracedViolation {
+struct ViolationWithoutTrace {
     state: u32,
     /// The steps from `state` to the violation, each paired with the state in which it was taken.
     taken: Vec<(Step, World)>,
@@ -139,18 +139,21 @@ struct UntracedViolation {
 
 const STATES_PER_PROGRESS_REPORT: usize = 1 << 16;
 
-impl Search<'_> {
+impl StateSpaceSearch<'_> {
     fn initial_states(&self) -> impl Iterator<Item = World> + use<> {
         let SearchBounds { largest, edits, faults, .. } = self.bounds;
         (1..=largest).map(move |size| World::new(size, RemainingBudget { edits, faults }))
     }
 
-    fn run(&mut self, on_progress: &mut dyn FnMut(&SearchProgress)) -> Option<UntracedViolation> {
+    fn run(
+        &mut self,
+        on_progress: &mut dyn FnMut(&SearchProgress),
+    ) -> Option<ViolationWithoutTrace> {
         let mut layer = Vec::new();
         for world in self.initial_states() {
             let packed = PackedWorld::new(&world);
             let own = to_state_id(self.known.in_order.len());
-            if let Some(state) = self.known.add(packed.fingerprint(), own) {
+            if let Some(state) = self.known.insert_if_new(packed.fingerprint(), own) {
                 layer.push((state, packed));
             }
         }
@@ -160,7 +163,7 @@ impl Search<'_> {
                 if self.known.in_order.len() >= self.bounds.states {
                     return None;
                 }
-                if let Some(found) = self.expand(state, &packed.unpack(), &mut next_layer) {
+                if let Some(found) = self.visit_state(state, &packed.unpack(), &mut next_layer) {
                     return Some(found);
                 }
                 self.progress.done += 1;
@@ -181,15 +184,15 @@ impl Search<'_> {
     }
 
     /// Checks that a state converges, and adds its new successors to `layer`.
-    fn expand(
+    fn visit_state(
         &mut self,
         state: u32,
         world: &World,
         layer: &mut Vec<(u32, PackedWorld)>,
-    ) -> Option<UntracedViolation> {
+    ) -> Option<ViolationWithoutTrace> {
         if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
             let ConvergenceFailure { taken, broken } = failure;
-            return Some(UntracedViolation { state, taken, is_fault_free: true, broken });
+            return Some(ViolationWithoutTrace { state, taken, is_fault_free: true, broken });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;
@@ -201,16 +204,21 @@ impl Search<'_> {
             Ok(next) => {
                 *steps += 1;
                 let packed = PackedWorld::new(&next);
-                if let Some(state) = known.add(packed.fingerprint(), state) {
+                if let Some(state) = known.insert_if_new(packed.fingerprint(), state) {
                     layer.push((state, packed));
                 }
             }
         });
         let (step, broken) = found?;
-        Some(UntracedViolation { state, taken: vec![(step, *world)], is_fault_free: false, broken })
+        Some(ViolationWithoutTrace {
+            state,
+            taken: vec![(step, *world)],
+            is_fault_free: false,
+            broken,
+        })
     }
 
-    fn build_trace(&mut self, found: UntracedViolation) -> Violation {
+    fn build_trace(&mut self, found: ViolationWithoutTrace) -> TracedViolation {
         let path = self.known.path_to(found.state);
         let mut world = self
             .initial_states()
@@ -239,6 +247,6 @@ impl Search<'_> {
             let after = found.taken.get(at + 1).map(|(_, world)| world.to_string());
             trace.push((description, after.unwrap_or_default()));
         }
-        Violation { broken: found.broken, trace }
+        TracedViolation { broken: found.broken, trace }
     }
 }

@@ -6,8 +6,8 @@ use std::fmt;
 
 use crate::{
     decision::DecisionCache,
-    operator_view::{OperatorView, StateAge},
-    reconcile::{PassOutcome, ReconcilePass, run_pass},
+    operator_view::{OperatorView, TimeSinceChange},
+    reconcile::{ReconcileOutcome, ReconcilePass, run_reconcile_pass},
     safety::BrokenRule,
     world::{MembershipChange, RemainingBudget, World, ordinals},
 };
@@ -44,9 +44,9 @@ pub fn for_each_step(
     decisions: &mut DecisionCache<'_>,
     visit: &mut dyn FnMut(Step, StepResult),
 ) {
-    for age in StateAge::ALL {
+    for age in TimeSinceChange::ALL {
         let pass = ReconcilePass::fault_free(age);
-        if let Some(next) = run_pass(world, pass, decisions) {
+        if let Some(next) = run_reconcile_pass(world, pass, decisions) {
             visit(Step::Pass(pass), next);
         }
     }
@@ -78,7 +78,7 @@ pub fn visit_environment_steps(
         (Step::Gone(slot), world.finish_pod_deletion(slot)),
         (Step::ClaimGone(slot), world.finish_claim_deletion(slot)),
         (Step::Create(slot), world.create_pod(slot)),
-        (Step::ScaleDown(slot), world.scale_down(slot)),
+        (Step::ScaleDown(slot), world.delete_excess_pod(slot)),
         (Step::Publish(slot), world.publish_client_urls(slot)),
         (Step::Elect(slot), world.elect_leader(slot)),
     ];
@@ -94,7 +94,7 @@ pub fn visit_environment_steps(
 
 pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     let mut next = World { pending: None, ..*world };
-    next.apply_change(change);
+    next.commit_membership_change(change);
     next
 }
 
@@ -141,21 +141,21 @@ fn visit_faulty_passes(
 ) {
     let left = budget_after_fault(world);
     let mut try_pass = |one: ReconcilePass| {
-        if let Some(next) = run_pass(world, one, decisions) {
+        if let Some(next) = run_reconcile_pass(world, one, decisions) {
             visit(Step::Pass(one), next.map(|next| World { left, ..next }));
         }
     };
-    for age in StateAge::ALL {
+    for age in TimeSinceChange::ALL {
         for end in [
-            PassOutcome::WritesRejected,
-            PassOutcome::CrashAfterApply,
-            PassOutcome::CrashBeforeStatus,
-            PassOutcome::Late,
+            ReconcileOutcome::WritesRejected,
+            ReconcileOutcome::CrashAfterApply,
+            ReconcileOutcome::CrashBeforeStatus,
+            ReconcileOutcome::Late,
         ] {
             try_pass(ReconcilePass { end, ..ReconcilePass::fault_free(age) });
         }
     }
-    for age in [StateAge::Settled, StateAge::Old] {
+    for age in [TimeSinceChange::Settled, TimeSinceChange::Old] {
         for slot in ordinals().filter(|slot| world.is_running(*slot)) {
             try_pass(ReconcilePass { unreachable: Some(slot), ..ReconcilePass::fault_free(age) });
         }
@@ -175,7 +175,7 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Pass(pass) => write_pass(f, pass),
+            Self::Pass(pass) => fmt_reconcile_pass(f, pass),
             Self::Gone(slot) => write!(f, "pod {slot} is gone"),
             Self::ClaimGone(slot) => write!(f, "volume {slot} is gone"),
             Self::Create(slot) => write!(f, "pod {slot} is created"),
@@ -200,25 +200,29 @@ impl fmt::Display for Step {
     }
 }
 
-fn write_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
+fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
     let when = match pass.age {
-        StateAge::Young => "immediately",
-        StateAge::Settled => "after half a minute",
-        StateAge::Old => "after ten minutes",
+        TimeSinceChange::Young => "immediately",
+        TimeSinceChange::Settled => "after half a minute",
+        TimeSinceChange::Old => "after ten minutes",
     };
     write!(f, "the operator reconciles {when}")?;
     if let Some(slot) = pass.unreachable {
         write!(f, " and cannot reach member {slot}")?;
     }
     match pass.end {
-        PassOutcome::Whole => Ok(()),
-        PassOutcome::WritesRejected => {
+        ReconcileOutcome::Whole => Ok(()),
+        ReconcileOutcome::WritesRejected => {
             write!(f, ", and the API server rejects every write except the status")
         }
-        PassOutcome::CrashAfterApply => write!(f, ", writes objects and crashes before it acts"),
-        PassOutcome::CrashBeforeStatus => {
+        ReconcileOutcome::CrashAfterApply => {
+            write!(f, ", writes objects and crashes before it acts")
+        }
+        ReconcileOutcome::CrashBeforeStatus => {
             write!(f, ", acts and crashes before it writes the status")
         }
-        PassOutcome::Late => write!(f, ", and gets an error for a change that etcd commits later"),
+        ReconcileOutcome::Late => {
+            write!(f, ", and gets an error for a change that etcd commits later")
+        }
     }
 }

@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::{
 use operator::{
     api::{MemberStatus, version::EtcdVersion},
     cluster::identity::ClusterIdentity,
-    etcd::{self, MemberReport},
+    etcd::{self, MemberStatusResponse},
     observe::{ClaimView, ContainerExit, Membership, Observed, PodView, StatefulSetView},
     report::AVAILABLE,
     resources::member_config,
@@ -18,10 +18,10 @@ use operator::{
 };
 
 use crate::{
-    operator_view::{NOW, OperatorView},
+    operator_view::{FIXED_PLANNER_TIME, OperatorView},
     world::{
-        Claim, File, MAX_MEMBERS, MemberState, Pod, Published, RecordedMember, Role, StatusRecord,
-        Template, Volume, ordinal_to_u8, ordinals,
+        Claim, File, MAX_MEMBERS, MemberState, MemberStatusEntry, Pod, Published, RecordedMember,
+        Role, Template, Volume, ordinal_to_u8, ordinals,
     },
 };
 
@@ -29,14 +29,14 @@ const CLUSTER_ID: u64 = 0xc;
 const VOLUME_SIZE: &str = "1Gi";
 
 /// Converts views into planner inputs, and planner outputs back into the model's types.
-pub struct Translator {
+pub struct PlannerTranslator {
     /// Indexed by cluster size, then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
-    slots: [MemberFixtures; MAX_MEMBERS],
+    slots: [PrecomputedMember; MAX_MEMBERS],
 }
 
-struct MemberFixtures {
+struct PrecomputedMember {
     ordinal: u32,
     name: String,
     /// The etcd member ID for this ordinal. It is fixed: a replacement member gets the same ID as the initial one.
@@ -50,7 +50,7 @@ struct MemberFixtures {
     earlier: String,
 }
 
-impl Translator {
+impl PlannerTranslator {
     /// Precomputes the values for clusters of this etcd version.
     pub fn new(version: EtcdVersion) -> Self {
         let desired = default_desired_state(version);
@@ -59,22 +59,22 @@ impl Translator {
             .map(|slot| u32::from(ordinal_to_u8(slot)))
             .map(|ordinal| (ordinal, identity.bootstrap_member_id(ordinal)))
             .collect();
-        let new = member_config::bootstrap_files(&desired, &ids);
+        let new = member_config::bootstrap_config_files(&desired, &ids);
         let join = member_config::config_files(&desired, &ids, &BTreeSet::new());
         let slots = std::array::from_fn(|slot| {
             let ordinal = u32::from(ordinal_to_u8(slot));
             let file_name = member_config::file_name(identity, ordinal);
-            let started = |id| member_config::started_member_file(&desired, ordinal, id);
-            MemberFixtures {
+            let started = |id| member_config::config_for_started_member(&desired, ordinal, id);
+            PrecomputedMember {
                 ordinal,
-                name: identity.member(ordinal),
+                name: identity.member_name(ordinal),
                 id: ids[&ordinal],
                 peer_url: identity.peer_url(ordinal),
                 client_url: identity.client_url(ordinal),
                 new: new[&file_name].clone(),
                 join: join[&file_name].clone(),
                 started: started(ids[&ordinal]),
-                earlier: started(removed_member_id(slot)),
+                earlier: started(id_for_removed_member(slot)),
                 file_name,
             }
         });
@@ -92,11 +92,11 @@ impl Translator {
         }
     }
 
-    pub fn desired(&self, view: &OperatorView) -> &Desired {
+    pub fn desired_state_for(&self, view: &OperatorView) -> &Desired {
         &self.desired[usize::from(view.kube.size)][usize::from(view.kube.bad)]
     }
 
-    pub fn observed(&self, view: &OperatorView) -> Observed {
+    pub fn observed_state_for(&self, view: &OperatorView) -> Observed {
         let mut observed = Observed {
             stateful_set: view.kube.set.map(|set| StatefulSetView {
                 uid: "set".into(),
@@ -119,7 +119,7 @@ impl Translator {
         }
         observed.status.cluster_id = view.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
         if observed.membership.members().is_none() {
-            observed.status.conditions.push(unavailable_condition(view));
+            observed.status.conditions.push(quorum_lost_condition(view));
         }
         observed
     }
@@ -138,8 +138,8 @@ impl Translator {
         observed.status.members.extend(self.member_status(view, slot));
     }
 
-    fn member_report(&self, view: &OperatorView, slot: usize) -> MemberReport {
-        MemberReport {
+    fn member_report(&self, view: &OperatorView, slot: usize) -> MemberStatusResponse {
+        MemberStatusResponse {
             member_id: self.slots[slot].id,
             cluster_id: CLUSTER_ID,
             leader: view.leader.map(|leader| self.slots[usize::from(leader)].id),
@@ -185,10 +185,10 @@ impl Translator {
     }
 
     fn member_status(&self, view: &OperatorView, slot: usize) -> Option<MemberStatus> {
-        let StatusRecord { member_ref, learner, volume } = view.kube.slots[slot].record;
+        let MemberStatusEntry { member_ref, learner, volume } = view.kube.slots[slot].record;
         let id = match member_ref {
             RecordedMember::Nobody => return None,
-            RecordedMember::Earlier => removed_member_id(slot),
+            RecordedMember::Earlier => id_for_removed_member(slot),
             RecordedMember::Present => self.slots[slot].id,
         };
         let silent = member_ref == RecordedMember::Earlier || !view.answers[slot];
@@ -210,10 +210,10 @@ impl Translator {
     }
 
     /// Converts a member's status entry into its ordinal and a model record.
-    pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, StatusRecord)> {
+    pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, MemberStatusEntry)> {
         let slot = ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);
-        let record = StatusRecord {
+        let record = MemberStatusEntry {
             member_ref: if is_present { RecordedMember::Present } else { RecordedMember::Earlier },
             learner: member.learner,
             volume: match &member.volume {
@@ -255,7 +255,7 @@ impl Translator {
                 File::Started
             } else if member_config::member_id(file) != Some(slot.id) {
                 File::Earlier
-            } else if member_config::joins_existing(file) {
+            } else if member_config::joins_existing_cluster(file) {
                 File::Join
             } else {
                 File::New
@@ -308,7 +308,7 @@ fn default_desired_state(version: EtcdVersion) -> Desired {
 }
 
 fn last_change_time(view: &OperatorView) -> Timestamp {
-    NOW - view.age.duration()
+    FIXED_PLANNER_TIME - view.age.duration()
 }
 
 fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
@@ -369,7 +369,7 @@ fn claim_view(view: &OperatorView, slot: usize) -> Option<ClaimView> {
     })
 }
 
-fn unavailable_condition(view: &OperatorView) -> Condition {
+fn quorum_lost_condition(view: &OperatorView) -> Condition {
     Condition {
         type_: AVAILABLE.into(),
         status: "False".into(),
@@ -380,7 +380,7 @@ fn unavailable_condition(view: &OperatorView) -> Condition {
     }
 }
 
-fn removed_member_id(slot: usize) -> u64 {
+fn id_for_removed_member(slot: usize) -> u64 {
     0xea00 + u64::from(ordinal_to_u8(slot))
 }
 

@@ -24,7 +24,7 @@ const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Signer {
+pub enum SigningCa {
     /// The cluster's own CA. The number counts how often the user has replaced the CAs.
     Cluster(u8),
     /// `Next(n)` is the CA that has been generated in advance as the successor of `Cluster(n)`.
@@ -35,15 +35,15 @@ pub enum Signer {
 
 /// The certificates and CA bundles in use, each reduced to its signer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SignerSet {
-    server: Signer,
-    authorities: Vec<Signer>,
-    operator: Signer,
-    user: Signer,
-    accepted: Vec<Signer>,
-    peer: Signer,
-    peer_client: Signer,
-    peers_accepted: Vec<Signer>,
+pub struct CertificateSigners {
+    server: SigningCa,
+    authorities: Vec<SigningCa>,
+    operator: SigningCa,
+    user: SigningCa,
+    accepted: Vec<SigningCa>,
+    peer: SigningCa,
+    peer_client: SigningCa,
+    peers_accepted: Vec<SigningCa>,
 }
 
 /// How far the latest change to the certificate Secrets has spread to the members and the user.
@@ -91,15 +91,15 @@ pub type RotationRule<'a> =
 /// # Panics
 /// If a certificate cannot be generated because the random number generator fails.
 #[must_use]
-pub fn next_certificates(
+pub fn next_rotation_step(
     in_use: &ActiveCertificates,
     desired: &DesiredCertificates<'_>,
 ) -> ActiveCertificates {
-    in_use.next_step(desired).expect("a certificate can be made")
+    in_use.next_rotation_step(desired).expect("a certificate can be made")
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TrustReport {
+pub struct CertRotationReport {
     pub worlds: usize,
     /// The first rejected TLS connection, and the steps that lead to it.
     pub refused: Option<(String, Vec<String>)>,
@@ -111,8 +111,8 @@ struct CertificateFixtures<'a> {
     time: Timestamp,
     clusters: Vec<(ClusterCas, ActiveCertificates)>,
     companies: Vec<ExternalCertificate>,
-    sets: Vec<SignerSet>,
-    signed: BTreeMap<String, Signer>,
+    sets: Vec<CertificateSigners>,
+    signed: BTreeMap<String, SigningCa>,
     decisions: BTreeMap<RotationInput, SignerSetId>,
 }
 
@@ -140,8 +140,9 @@ impl<'a> CertificateFixtures<'a> {
         let names = [SERVICE_DNS_NAME.to_owned()];
         let begin = |name: &str| {
             let signers = ClusterCas::new(name, time).expect("authorities");
-            let first = ActiveCertificates::initial(&desired_certificates(&signers, &names, time))
-                .expect("certificates");
+            let first =
+                ActiveCertificates::issue_initial(&desired_certificates(&signers, &names, time))
+                    .expect("certificates");
             (signers, first)
         };
         let companies = (0..=changes).map(|_| {
@@ -162,39 +163,45 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn cluster_certificates(&self, signer: Signer) -> &(ClusterCas, ActiveCertificates) {
+    fn cluster_certificates(&self, signer: SigningCa) -> &(ClusterCas, ActiveCertificates) {
         match signer {
-            Signer::Cluster(number) | Signer::Next(number) | Signer::Company(number) => {
+            SigningCa::Cluster(number) | SigningCa::Next(number) | SigningCa::Company(number) => {
                 &self.clusters[usize::from(number)]
             }
         }
     }
 
-    fn server_certificate(&self, signer: Signer) -> CertKeyPair {
+    fn server_certificate(&self, signer: SigningCa) -> CertKeyPair {
         match signer {
-            Signer::Company(number) => self.companies[usize::from(number)].server.clone(),
+            SigningCa::Company(number) => self.companies[usize::from(number)].server.clone(),
             _ => self.cluster_certificates(signer).1.server.clone(),
         }
     }
 
-    fn ca_certificate(&self, signer: Signer, of_peers: bool) -> String {
+    fn ca_certificate(&self, signer: SigningCa, of_peers: bool) -> String {
         let ClusterCas { clients, peers } = &self.cluster_certificates(signer).0;
         let both = if of_peers { peers } else { clients };
         match signer {
-            Signer::Cluster(_) => both.current.certificate.clone(),
-            Signer::Next(_) => both.next.certificate.clone(),
-            Signer::Company(number) => self.companies[usize::from(number)].authorities[0].clone(),
+            SigningCa::Cluster(_) => both.current.certificate.clone(),
+            SigningCa::Next(_) => both.next.certificate.clone(),
+            SigningCa::Company(number) => {
+                self.companies[usize::from(number)].authorities[0].clone()
+            }
         }
     }
 
-    fn all_signers(&self) -> impl Iterator<Item = Signer> {
+    fn all_signers(&self) -> impl Iterator<Item = SigningCa> {
         let clusters = (0_u8..).take(self.clusters.len());
-        let clusters = clusters.flat_map(|it| [Signer::Cluster(it), Signer::Next(it)]);
-        clusters.chain((0_u8..).take(self.companies.len()).map(Signer::Company))
+        let clusters = clusters.flat_map(|it| [SigningCa::Cluster(it), SigningCa::Next(it)]);
+        clusters.chain((0_u8..).take(self.companies.len()).map(SigningCa::Company))
     }
 
-    fn certificates_for(&self, set: &SignerSet, is_propagated: bool) -> ActiveCertificates {
-        let list = |signers: &[Signer], of_peers| {
+    fn build_certificates(
+        &self,
+        set: &CertificateSigners,
+        is_propagated: bool,
+    ) -> ActiveCertificates {
+        let list = |signers: &[SigningCa], of_peers| {
             let certificates = signers.iter().map(|it| self.ca_certificate(*it, of_peers));
             certificates.collect()
         };
@@ -214,7 +221,7 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn find_signer(&mut self, pair: &CertKeyPair, of_peers: bool) -> Signer {
+    fn find_signer(&mut self, pair: &CertKeyPair, of_peers: bool) -> SigningCa {
         if let Some(known) = self.signed.get(&pair.certificate) {
             return *known;
         }
@@ -226,7 +233,7 @@ impl<'a> CertificateFixtures<'a> {
         found
     }
 
-    fn signer_set_of(&mut self, real: &ActiveCertificates) -> SignerSet {
+    fn signer_set_of(&mut self, real: &ActiveCertificates) -> CertificateSigners {
         let mut signer = |pair, of_peers| self.find_signer(pair, of_peers);
         let (server, operator, user) =
             (signer(&real.server, false), signer(&real.operator, false), signer(&real.user, false));
@@ -239,7 +246,7 @@ impl<'a> CertificateFixtures<'a> {
             });
             signers.collect()
         };
-        SignerSet {
+        CertificateSigners {
             server,
             authorities: list(&real.authorities, false),
             operator,
@@ -251,7 +258,7 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn intern_signer_set(&mut self, set: SignerSet) -> SignerSetId {
+    fn intern_signer_set(&mut self, set: CertificateSigners) -> SignerSetId {
         let known = self.sets.iter().position(|it| *it == set);
         known.unwrap_or_else(|| {
             self.sets.push(set);
@@ -259,7 +266,7 @@ impl<'a> CertificateFixtures<'a> {
         })
     }
 
-    fn apply_rotation(&mut self, input: RotationInput) -> SignerSetId {
+    fn next_signer_set(&mut self, input: RotationInput) -> SignerSetId {
         if let Some(known) = self.decisions.get(&input) {
             return *known;
         }
@@ -272,7 +279,7 @@ impl<'a> CertificateFixtures<'a> {
             members_show: input.members_show,
             ..desired_certificates(signers, &names, self.time)
         };
-        let now = self.certificates_for(&self.sets[input.now], input.is_propagated);
+        let now = self.build_certificates(&self.sets[input.now], input.is_propagated);
         let next = (self.rule)(&now, &desired);
         let next = self.signer_set_of(&next);
         let next = self.intern_signer_set(next);
@@ -318,10 +325,10 @@ impl TrustState {
             members_show: true,
             is_propagated: self.age == PropagationStage::Done,
         };
-        let mut next = certs.apply_rotation(input);
+        let mut next = certs.next_signer_set(input);
         let files = &self.files[..MEMBER_COUNT];
         if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
-            next = certs.apply_rotation(RotationInput { members_show: false, ..input });
+            next = certs.next_signer_set(RotationInput { members_show: false, ..input });
         }
         if next != self.now {
             (self.now, self.age) = (next, PropagationStage::New);
@@ -392,7 +399,7 @@ impl TrustState {
 
 /// Checks that rotating certificates with `rule` never breaks a TLS connection, for up to `changes` CA replacements.
 #[must_use]
-pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
+pub fn check_certificate_rotation(rule: RotationRule<'_>, changes: u8) -> CertRotationReport {
     let mut certs = CertificateFixtures::new(rule, changes);
     let first = TrustState::new(&mut certs);
     let mut known = BTreeSet::from([first]);
@@ -401,8 +408,8 @@ pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {
         if let Some(refused) = world.find_tls_rejection(&certs) {
-            let refused = Some((refused, trace_to(&all, next)));
-            return TrustReport { worlds: all.len(), refused };
+            let refused = Some((refused, steps_leading_to(&all, next)));
+            return CertRotationReport { worlds: all.len(), refused };
         }
         for (what, after) in world.successors(&mut certs, changes) {
             if known.insert(after) {
@@ -411,10 +418,10 @@ pub fn check_rotation(rule: RotationRule<'_>, changes: u8) -> TrustReport {
         }
         next += 1;
     }
-    TrustReport { worlds: all.len(), refused: None }
+    CertRotationReport { worlds: all.len(), refused: None }
 }
 
-fn trace_to(all: &[(TrustState, usize, String)], mut to: usize) -> Vec<String> {
+fn steps_leading_to(all: &[(TrustState, usize, String)], mut to: usize) -> Vec<String> {
     let mut steps = Vec::new();
     while to != 0 {
         steps.push(all[to].2.clone());

@@ -113,7 +113,7 @@ states! {
 
 /// A member's entry in the EtcdCluster status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StatusRecord {
+pub struct MemberStatusEntry {
     pub member_ref: RecordedMember,
     pub learner: bool,
     pub volume: Volume,
@@ -126,7 +126,7 @@ pub struct OrdinalObjects {
     /// The template that the pod was created from.
     pub template: Template,
     pub claim: Claim,
-    pub record: StatusRecord,
+    pub record: MemberStatusEntry,
     /// The configuration file in the ConfigMap.
     pub file: File,
 }
@@ -209,7 +209,7 @@ pub(crate) fn ordinal_to_u8(slot: usize) -> u8 {
     u8::try_from(slot).unwrap_or(u8::MAX)
 }
 
-impl StatusRecord {
+impl MemberStatusEntry {
     pub const NONE: Self =
         Self { member_ref: RecordedMember::Nobody, learner: false, volume: Volume::None };
 }
@@ -227,7 +227,7 @@ impl World {
             pod: Pod::None,
             template: Template::Good,
             claim: Claim::None,
-            record: StatusRecord::NONE,
+            record: MemberStatusEntry::NONE,
             file: File::None,
         };
         let slots = [nothing; MAX_MEMBERS];
@@ -253,19 +253,19 @@ impl World {
 
     /// Returns the Kubernetes state as the operator reads it through its caches.
     #[must_use]
-    pub fn cached_kube(&self) -> &KubeState {
+    pub fn cached_kube_state(&self) -> &KubeState {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 
     /// Whether the operator's cache has the current pod at ordinal `slot`. Also true if neither pod exists.
     #[must_use]
-    pub fn is_same_pod(&self, slot: usize) -> bool {
+    pub fn is_cached_pod_current(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_pod[slot])
     }
 
     /// Whether the operator's cache has the current PVC at ordinal `slot`. Also true if neither PVC exists.
     #[must_use]
-    pub fn is_same_claim(&self, slot: usize) -> bool {
+    pub fn is_cached_claim_current(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_claim[slot])
     }
 }

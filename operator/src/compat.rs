@@ -4,23 +4,24 @@
 
 use crate::{
     Dial, EtcdCluster, Metrics,
-    agent::{Agent, AgentContext, BackupJob},
+    agent::{AgentCommand, AgentContext, BackupJob},
     api::{
-        Access, EtcdBackup, EtcdClusterStatus, EtcdOptions, EtcdUser, MemberStatus,
-        PeerConnections, PodMetadata, Restore, ServerSideEncryption, SpecVersion, Store,
+        Access, DesiredStateVersion, EtcdBackup, EtcdClusterStatus, EtcdOptions, EtcdUser,
+        MemberStatus, PeerConnections, PodMetadata, Restore, ServerSideEncryption, Store,
         restore_target::RestoreTarget,
         version::{EtcdVersion, KnownBugError, RunningVersions, VersionChangeError},
     },
     backup::Schedule,
-    cluster::{defaults::Defaults, desired::PeerListeners, identity::ClusterIdentity},
-    etcd::{CallFailed, KeyRange, Member, MemberClient, MemberReport},
-    execute::{DeferReason, Executor, Outcome, WriteFailed},
+    cluster::{defaults::EtcdOptionDefaults, desired::PeerListeners, identity::ClusterIdentity},
+    etcd::{EtcdCallError, KeyRange, Member, MemberClient, MemberStatusResponse},
+    execute::{ActionOutcome, DeferReason, Executor, WriteFailed},
     manager::{crds::CrdMonitor, server_clock::ServerClock},
     memory::{CorruptionVerdict, ReconcileMemory, UserSyncOutcome},
     metrics::{CountRequestsLayer, CrdProblem},
     observe::{
-        CachesSynced, ClusterObjects, ConnectionPool, LatestBackup, LatestBackups, LiveObjects,
-        MemberEndpoint, Membership, Observed, PodView, RestoreResolver, RestoreView, Stores,
+        CachesSynced, ClusterObjects, ConnectionPool, LatestBackup, LatestBackupTracker,
+        LiveObjects, MemberEndpoint, Membership, ObjectCaches, Observed, PodView, RestoreResolver,
+        RestoreView,
     },
     plan::{Action, Gate, Plan, Precondition, QuorumError, RestoreStep, Task, Waiting},
     tls::{
@@ -48,6 +49,8 @@ use tokio_rustls::client::TlsStream;
 
 pub mod root {
     #[deprecated]
+    pub use crate::cluster_crd as crd;
+    #[deprecated]
     pub use crate::{
         LeaderElectionConfig as Leadership,
         cluster::{defaults, quorum},
@@ -74,13 +77,13 @@ pub mod root {
                 desired: &crate::validate::Desired,
                 claim: &str,
             ) -> serde_json::Value {
-                crate::resources::stateful_set::claim_ownership(desired, claim, None)
+                crate::resources::stateful_set::claim_ownership_patch(desired, claim, None)
             }
         }
     }
     #[deprecated]
     pub mod causes {
-        pub use crate::error::error_chain as chain;
+        pub use crate::error::error_chain_to_string as chain;
     }
     #[deprecated]
     pub mod client {
@@ -99,30 +102,32 @@ pub mod root {
     #[deprecated]
     pub mod definition {
         pub use crate::manager::crds::{
-            CrdMonitor as Watched, InstallOutcome as Installed, install_crds as install,
+            CrdInstallOutcome as Installed, CrdMonitor as Watched, install_crds as install,
         };
     }
     #[deprecated]
     pub mod desired {
         pub use crate::{
             cluster::desired::{
-                DesiredTls as Tls, Downgrade, PeerListeners as Listeners, RestoreSource,
+                DesiredTls as Tls, DowngradeTarget as Downgrade, PeerListeners as Listeners,
+                RestoreSource,
             },
             validate::Desired,
         };
     }
     #[deprecated]
     pub mod heap {
-        pub use crate::manager::heap::trim_periodically as give_back_regularly;
+        pub use crate::manager::heap::trim_heap_periodically as give_back_regularly;
     }
     #[deprecated]
     pub mod identity {
         pub use crate::cluster::identity::{
             CA_BUNDLE_MOUNT as AUTHORITIES_MOUNT, CLIENT_PORT, CLUSTER_UID_LABEL as CLUSTER_UID,
             CONFIG_MOUNT, ClusterIdentity as Identity, DATA_MOUNT, DEFAULT_DOMAIN,
-            DRILL_ANNOTATION, MAINTENANCE_ANNOTATION, METRICS_PORT, PEER_PORT, RECOVERY_ANNOTATION,
-            REMOVE_MEMBERS_ANNOTATION, RESTART_ANNOTATION, RESTORE_ANNOTATION, SECURE_PEER_PORT,
-            START_EMPTY_ANNOTATION, TLS_MOUNT, USE_VOLUMES_ANNOTATION, data_dir,
+            DRILL_ANNOTATION, MAINTENANCE_ANNOTATION, METRICS_PORT, PEER_PORT,
+            RECOVER_QUORUM_ANNOTATION as RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION,
+            RESTART_ANNOTATION, RESTORE_ANNOTATION, SECURE_PEER_PORT, START_EMPTY_ANNOTATION,
+            TLS_MOUNT, USE_VOLUMES_ANNOTATION, data_dir,
             domain_from_resolv_conf as domain_of_resolver, domain_from_status as domain_of,
         };
     }
@@ -155,31 +160,37 @@ pub mod root {
     #[deprecated]
     pub mod quantity {
         pub use crate::k8s::quantity::{
-            is_less as less, larger, normalize as meant, round_up_to_units as in_whole_units,
-            smaller, to_thousandths as thousandths, to_units as units,
+            is_less as less, max_quantity as larger, min_quantity as smaller,
+            normalize_spelling as meant, round_up_to_units as in_whole_units,
+            to_thousandths as thousandths, to_whole_units as units,
         };
     }
     #[deprecated]
     pub mod users {
         pub use crate::controller::users::diff::{
             AuthChanges as Changes, AuthState as Found, describe_permissions as in_words,
-            desired_permissions as wanted, is_enabled_by_operator as is_ours,
-            is_relevant_user as concerns, permissions, plan_auth_changes as changes,
-            role_name as role_of, user_of_role, user_warnings as caveats,
+            desired_permissions as wanted, is_auth_enabled_by_operator as is_ours,
+            needs_role_lookup as concerns, permissions_from_spec as permissions,
+            plan_auth_changes as changes, role_name as role_of, user_of_role,
+            user_warnings as caveats,
         };
     }
     #[deprecated]
     pub mod version {
         pub use crate::api::version::{
-            BackupTooNew as TooNew, DEFAULT_VERSION, EtcdVersion, KnownBugError as Faulty,
-            MAX_LEARNERS as MOST_LEARNERS, ParseVersionError as NotAVersion,
-            RunningVersions as Running, SUPPORTED_VERSIONS as SUPPORTED,
-            VersionChangeError as PathRefused,
+            BackupVersionTooNewError as TooNew, DEFAULT_VERSION, EtcdVersion,
+            KnownBugError as Faulty, MAX_LEARNERS as MOST_LEARNERS,
+            ParseVersionError as NotAVersion, RunningVersions as Running,
+            SUPPORTED_VERSIONS as SUPPORTED, VersionChangeError as PathRefused,
         };
     }
 }
 
 pub mod agent {
+    #[deprecated]
+    pub use crate::agent::AgentCommand as Agent;
+    #[deprecated]
+    pub use crate::agent::ArchiveJob as FollowJob;
     #[deprecated]
     pub use crate::agent::{
         AgentError as AgentFailed, AgentOutcome as Done, COPIED_DATA_DIR as COPIED,
@@ -187,7 +198,7 @@ pub mod agent {
         EXIT_NEEDS_NEW_POD as WANTS_POD, HttpClientError as NoHttp, HttpServerStarter as ServePage,
         InvalidProxy as UnknownProxy, LATEST_BACKUP as LATEST,
         MISSING_IDENTITY_MESSAGE as WANTS_IDENTITY, RequestHandler as Page,
-        RetainedBackups as Kept, SNAPSHOT_FILE as SNAPSHOT, STAGING_DIR as STAGING,
+        RetainedBackupTimes as Kept, SNAPSHOT_FILE as SNAPSHOT, STAGING_DIR as STAGING,
         ShutdownSignal as Stop, StoreError as StoreFailed, open_directory as open_folder,
         production_http_client as live_http_client, retained_backups as keep,
         serve_http_connection as answer, start_http_server as serve_page,
@@ -196,10 +207,20 @@ pub mod agent {
 
 pub mod api {
     #[deprecated]
+    pub use crate::api::DesiredStateVersion as SpecVersion;
+    #[deprecated]
+    pub use crate::api::STORE_PROXY_ENV_VAR as STORE_PROXY;
+    #[deprecated]
+    pub use crate::api::STORE_TOKEN_FILE_ENV_VAR as STORE_TOKEN_FILE;
+    #[deprecated]
+    pub use crate::api::SecretKeyMapping as Credential;
+    #[deprecated]
+    pub use crate::api::cluster_crd as crd;
+    #[deprecated]
     pub use crate::api::{
         FENCED_ANNOTATION as FENCED, InvalidRecipients as RecipientsRefused,
         InvalidWindow as WindowRefused, MAX_CLUSTER_SIZE as MAX_SIZE, PAUSED_ANNOTATION as PAUSED,
-        STORE_CA_FILE as STORE_AUTHORITIES_FILE, STORE_CA_KEY as STORE_AUTHORITIES,
+        STORE_CA_FILE_ENV_VAR as STORE_AUTHORITIES_FILE, STORE_CA_KEY as STORE_AUTHORITIES,
         spec_schemas as specs,
     };
 }
@@ -226,15 +247,21 @@ pub mod controller {
 
 pub mod etcd {
     #[deprecated]
+    pub use crate::etcd::EtcdCallError as CallFailed;
+    #[deprecated]
+    pub use crate::etcd::MemberStatusResponse as MemberReport;
+    #[deprecated]
     pub use crate::etcd::{
         DEFRAGMENT_TIMEOUT as DEFRAGMENT_DEADLINE, DatabaseStatus as Database,
-        HASH_TIMEOUT as HASH_DEADLINE, KeyRange as Keys, KvHash as Hash,
+        HASH_KV_TIMEOUT as HASH_DEADLINE, KeyRange as Keys, KvHash as Hash,
         LOCAL_CALL_TIMEOUT as LOCAL_DEADLINE, LOGIN_REQUIRED_MESSAGE as WANTS_LOGIN,
         QUORUM_CALL_TIMEOUT as QUORUM_DEADLINE,
     };
 }
 
 pub mod execute {
+    #[deprecated]
+    pub use crate::execute::ActionOutcome as Outcome;
     #[deprecated]
     pub use crate::execute::DeferReason as NotNow;
 
@@ -262,6 +289,8 @@ pub mod memory {
 
 pub mod metrics {
     #[deprecated]
+    pub use crate::metrics::PROMETHEUS_CONTENT_TYPE as CONTENT_TYPE;
+    #[deprecated]
     pub use crate::metrics::{
         CountRequestsLayer as CountRequests, CrdProblem as Lacking, OperatorState as Standing,
     };
@@ -269,28 +298,43 @@ pub mod metrics {
 
 pub mod observe {
     #[deprecated]
+    pub use crate::observe::CompressedObject as Packed;
+    #[deprecated]
+    pub use crate::observe::DeletedCluster as EarlierCluster;
+    #[deprecated]
+    pub use crate::observe::LatestBackupTracker as LatestBackups;
+    #[deprecated]
+    pub use crate::observe::ObjectCaches as Stores;
+    #[deprecated]
+    pub use crate::observe::ObjectCompressor as Packer;
+    #[deprecated]
+    pub use crate::observe::observe_etcd_members as observe;
+    #[deprecated]
     pub use crate::{
-        error::error_chain as chain,
+        error::error_chain_to_string as chain,
         memory::CorruptionVerdict as Corruption,
         observe::{
-            ArchiverView as Follower, BEFORE_RESTORE_ANNOTATION as BEFORE_RESTORE,
+            BEFORE_RESTORE_ANNOTATION as BEFORE_RESTORE,
             BEFORE_UPGRADE_ANNOTATION as BEFORE_UPGRADE, BackupsView as Backups,
             CachesSynced as Filled, ClusterObjects as Objects, ConnectionPool as Connections,
-            ContainerExit as Exit, ContinuousBackupView as LogView, DataRetention as Kept,
-            ExternalMembers as Others, JoinTarget as Host, JoinTargetCluster as HostCluster,
-            JoinTargetMember as HostMember, LatestBackup as Latest, MemberEndpoint as Door,
+            ContainerExit as Exit, ContinuousBackupView as LogView,
+            DroppedMemberDataRetention as Kept, ExternalMembers as Others, JoinTarget as Host,
+            JoinTargetCluster as HostCluster, JoinTargetMember as HostMember,
+            LatestBackup as Latest, LogArchiverPodView as Follower, MemberEndpoint as Door,
             NO_ETCDUTL_MESSAGE as NO_ETCDUTL, PreRestoreBackup as First,
             PreUpgradeBackup as BeforeUpgrade, RestoreResolver as Restores,
             UnownedObject as Stranger, VolumeReachability as Home, admission_rejection as refusal,
             agent_pod_view as agent_pod, find_unowned_objects as strangers,
             find_unowned_pods as foreign_pods, list_live_pods as pods_afresh,
-            list_live_pods as live_pods, lookup_volume_topology as home,
-            members_receiving_snapshot as receiving, observe_volume_topology as find_homes,
+            list_live_pods as live_pods, lookup_volume_reachability as home,
+            members_receiving_snapshot as receiving, observe_volume_reachability as find_homes,
         },
     };
 }
 
 pub mod plan {
+    #[deprecated]
+    pub use crate::plan::quorum_size as quorum;
     #[deprecated]
     pub use crate::plan::{
         DataLoss as Damage, Precondition as Question, QuorumError as Refusal, QuorumLoss as Loss,
@@ -306,12 +350,15 @@ pub mod plan_audit {
 
 pub mod report {
     #[deprecated]
+    pub use crate::report::lists_stopped_as_healthy as lists_stopped_members;
+    #[deprecated]
     pub use crate::report::{
         compute_status as status, differ_only_in_messages as differ_by_words,
-        differ_only_in_progress as differ_by_a_step, has_unreported_quorum_loss as lacks_majority,
-        invalid_spec_status as refused, lists_stopped_members as counts_the_gone,
-        mark_stopped_members as without_the_gone, peer_connections as peers,
-        provisional_status as in_doubt, quorum_lost_status as without_majority,
+        differ_only_in_progressing as differ_by_a_step,
+        has_unreported_quorum_loss as lacks_majority, invalid_spec_status as refused,
+        lists_stopped_as_healthy as counts_the_gone, mark_stopped_members as without_the_gone,
+        peer_connections as peers, provisional_status as in_doubt,
+        quorum_lost_status as without_majority,
     };
 }
 
@@ -344,6 +391,8 @@ pub mod resources {
 
 pub mod resources_drift {
     #[deprecated]
+    pub use crate::resources::drift::without_extra_list_items as without_added_items;
+    #[deprecated]
     pub use crate::resources::drift::{contains_fields as covers, is_in_sync as says};
 
     #[deprecated = "compare the values with `==`"]
@@ -354,12 +403,17 @@ pub mod resources_drift {
 
 pub mod resources_member_config {
     #[deprecated]
+    pub use crate::resources::member_config::bootstrap_config_files as bootstrap_files;
+    #[deprecated]
+    pub use crate::resources::member_config::joins_existing_cluster as joins_existing;
+    #[deprecated]
     pub use crate::resources::member_config::{
-        config_files as files, files_with_external_members as files_beside,
-        force_new_cluster_file as forced_file, is_fenced as is_stopped,
-        previous_pod_uid as earlier_pod, started_member_file as started_file,
-        with_desired_settings as with_settings, with_existing_state as joining,
-        with_fence as stopped, with_previous_pod as in_place_of, without_fence as started_again,
+        config_files as files, config_for_started_member as started_file,
+        files_with_external_members as files_beside, force_new_cluster_file as forced_file,
+        is_fenced as is_stopped, previous_pod_uid as earlier_pod,
+        with_cluster_state_existing as joining, with_desired_settings as with_settings,
+        with_fence as stopped, with_previous_pod_uid as in_place_of,
+        without_fence as started_again,
     };
 }
 
@@ -384,10 +438,13 @@ pub mod resources_services {
 
 pub mod resources_stateful_set {
     #[deprecated]
+    pub use crate::resources::stateful_set::claim_ownership_patch as claim_ownership;
+    #[deprecated]
     pub use crate::resources::{
         rendering::{RENDERING_VERSION as RENDERING, rendering_version as rendering},
         stateful_set::{
-            claim_template as claim, owned_claim as own_claim, resize_claim_patch as claim_growth,
+            claim_template as claim, claim_with_owner_reference as own_claim,
+            resize_claim_patch as claim_growth,
         },
     };
 }
@@ -413,7 +470,7 @@ pub mod validate {
         accepted: Option<String>,
         peers: PeerConnections,
     ) -> Desired {
-        desired.peers = PeerListeners::for_transition(peers, desired.tls.is_some());
+        desired.peers = PeerListeners::for_tls_migration(peers, desired.tls.is_some());
         desired.identity.secure_peers = peers == PeerConnections::Secure;
         desired.accepted = accepted;
         desired.template_hash = crate::resources::template_hash(&desired);
@@ -446,22 +503,22 @@ impl ActiveCertificates {
         self.external_certificate(signers)
     }
 
-    #[deprecated = "renamed to `initial`"]
+    #[deprecated = "renamed to `issue_initial`"]
     pub fn first(wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        Self::initial(wanted)
+        Self::issue_initial(wanted)
     }
 
-    #[deprecated = "renamed to `initial_with_policy`"]
+    #[deprecated = "renamed to `issue_initial_with_policy`"]
     pub fn first_with(
         wanted: &DesiredCertificates<'_>,
         others: ExternalCaPolicy,
     ) -> Result<Self, TlsError> {
-        Self::initial_with_policy(wanted, others)
+        Self::issue_initial_with_policy(wanted, others)
     }
 
-    #[deprecated = "renamed to `loses_ca_in`"]
+    #[deprecated = "renamed to `is_ca_removed_in`"]
     pub fn forgets_with(&self, next: &Self) -> bool {
-        self.loses_ca_in(next)
+        self.is_ca_removed_in(next)
     }
 
     #[deprecated = "renamed to `is_well_formed`"]
@@ -469,28 +526,28 @@ impl ActiveCertificates {
         self.is_well_formed()
     }
 
-    #[deprecated = "renamed to `anonymous_certificate`"]
+    #[deprecated = "renamed to `cert_without_common_name`"]
     pub fn nameless(
         &self,
         has: Option<CertKeyPair>,
         signers: &ClusterCas,
         now: Timestamp,
     ) -> Result<Option<CertKeyPair>, TlsError> {
-        self.anonymous_certificate(has, signers, now)
+        self.cert_without_common_name(has, signers, now)
     }
 
-    #[deprecated = "renamed to `next_step`"]
+    #[deprecated = "renamed to `next_rotation_step`"]
     pub fn next(&self, wanted: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        self.next_step(wanted)
+        self.next_rotation_step(wanted)
     }
 
-    #[deprecated = "renamed to `next_step_with_policy`"]
+    #[deprecated = "renamed to `next_rotation_step_with_policy`"]
     pub fn next_with(
         &self,
         wanted: &DesiredCertificates<'_>,
         others: ExternalCaPolicy,
     ) -> Result<Self, TlsError> {
-        self.next_step_with_policy(wanted, others)
+        self.next_rotation_step_with_policy(wanted, others)
     }
 
     #[deprecated = "renamed to `user_certificate`"]
@@ -510,7 +567,7 @@ impl ActiveCertificates {
     }
 }
 
-impl Agent {
+impl AgentCommand {
     #[deprecated = "renamed to `run_to_exit_status`"]
     pub async fn last_words(&self, context: &AgentContext) -> (u8, String) {
         self.run_to_exit_status(context).await
@@ -604,9 +661,9 @@ impl ClusterIdentity {
         self.drill_cluster_name()
     }
 
-    #[deprecated = "renamed to `client_endpoint`"]
+    #[deprecated = "renamed to `client_service_url`"]
     pub fn endpoint(&self) -> String {
-        self.client_endpoint()
+        self.client_service_url()
     }
 
     #[deprecated = "renamed to `is_single_member_bootstrap`"]
@@ -614,9 +671,9 @@ impl ClusterIdentity {
         self.is_single_member_bootstrap(member, cluster)
     }
 
-    #[deprecated = "renamed to `member_host`"]
+    #[deprecated = "renamed to `member_dns_name`"]
     pub fn host(&self, ordinal: u32) -> String {
-        self.member_host(ordinal)
+        self.member_dns_name(ordinal)
     }
 
     #[deprecated = "renamed to `member_dns_names`"]
@@ -634,9 +691,9 @@ impl ClusterIdentity {
         self.peer_service_name()
     }
 
-    #[deprecated = "renamed to `peer_url_with_tls`"]
+    #[deprecated = "renamed to `peer_url_for_tls_mode`"]
     pub fn peer_url_over(&self, ordinal: u32, tls: bool) -> String {
-        self.peer_url_with_tls(ordinal, tls)
+        self.peer_url_for_tls_mode(ordinal, tls)
     }
 
     #[deprecated = "renamed to `parse_recovery_number`"]
@@ -715,15 +772,15 @@ impl CrdMonitor {
     }
 }
 
-impl Defaults {
-    #[deprecated = "renamed to `apply_to`"]
+impl EtcdOptionDefaults {
+    #[deprecated = "renamed to `fill_in_etcd_options`"]
     pub fn complete(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
-        self.apply_to(options, volume)
+        self.fill_in_etcd_options(options, volume)
     }
 
-    #[deprecated = "renamed to `raise_quota_advice`"]
+    #[deprecated = "renamed to `advice_for_raising_quota`"]
     pub fn larger_quota(self) -> &'static str {
-        self.raise_quota_advice()
+        self.advice_for_raising_quota()
     }
 
     #[deprecated = "renamed to `max_learners`"]
@@ -769,9 +826,9 @@ impl EtcdClusterStatus {
 }
 
 impl EtcdOptions {
-    #[deprecated = "renamed to `effective_election_ms`"]
+    #[deprecated = "renamed to `effective_election_timeout_ms`"]
     pub fn election_ms(&self) -> i64 {
-        self.effective_election_ms()
+        self.effective_election_timeout_ms()
     }
 
     #[deprecated = "renamed to `effective_heartbeat_ms`"]
@@ -779,9 +836,9 @@ impl EtcdOptions {
         self.effective_heartbeat_ms()
     }
 
-    #[deprecated = "renamed to `quota_bytes`"]
+    #[deprecated = "renamed to `effective_quota_bytes`"]
     pub fn quota(&self) -> i64 {
-        self.quota_bytes()
+        self.effective_quota_bytes()
     }
 
     #[deprecated = "renamed to `config_entries`"]
@@ -801,14 +858,14 @@ impl EtcdVersion {
         self.check_known_bugs()
     }
 
-    #[deprecated = "renamed to `has_safe_hash_check`"]
+    #[deprecated = "renamed to `is_compact_hash_check_safe`"]
     pub fn compares_soundly(self) -> bool {
-        self.has_safe_hash_check()
+        self.is_compact_hash_check_safe()
     }
 
-    #[deprecated = "renamed to `watch_leak_fixed_in`"]
+    #[deprecated = "renamed to `watch_auth_fix_version`"]
     pub fn keeps_users_apart_from(self) -> Option<Self> {
-        self.watch_leak_fixed_in()
+        self.watch_auth_fix_version()
     }
 
     #[deprecated = "renamed to `check_change_to`"]
@@ -838,7 +895,11 @@ impl Executor<'_> {
     }
 
     #[deprecated = "renamed to `execute_action`"]
-    pub async fn act(&self, plan: &Plan, observed: &Observed) -> Result<Outcome, WriteFailed> {
+    pub async fn act(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+    ) -> Result<ActionOutcome, WriteFailed> {
         self.execute_action(plan, observed).await
     }
 
@@ -968,15 +1029,15 @@ impl LatestBackup {
     }
 }
 
-impl LatestBackups {
+impl LatestBackupTracker {
     #[deprecated = "renamed to `apply_event`"]
     pub fn hear(&self, event: &Event<EtcdBackup>) {
         self.apply_event(event)
     }
 
-    #[deprecated = "renamed to `for_cluster`"]
+    #[deprecated = "renamed to `latest_for_cluster`"]
     pub fn of(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
-        self.for_cluster(identity)
+        self.latest_for_cluster(identity)
     }
 
     #[deprecated = "renamed to `record_backup`"]
@@ -994,42 +1055,42 @@ impl Member {
 
 impl MemberClient {
     #[deprecated = "renamed to `is_auth_enabled`"]
-    pub async fn authentication_is_on(&self) -> Result<bool, CallFailed> {
+    pub async fn authentication_is_on(&self) -> Result<bool, EtcdCallError> {
         self.is_auth_enabled().await
     }
 
     #[deprecated = "renamed to `confirm_quorum`"]
-    pub async fn confirm_majority(&self) -> Result<(), CallFailed> {
+    pub async fn confirm_majority(&self) -> Result<(), EtcdCallError> {
         self.confirm_quorum().await
     }
 
     #[deprecated = "renamed to `disarm_corrupt_alarm`"]
-    pub async fn disarm_corrupt(&self, id: u64) -> Result<(), CallFailed> {
+    pub async fn disarm_corrupt(&self, id: u64) -> Result<(), EtcdCallError> {
         self.disarm_corrupt_alarm(id).await
     }
 
     #[deprecated = "renamed to `disarm_space_alarm`"]
-    pub async fn disarm_space(&self, id: u64) -> Result<(), CallFailed> {
+    pub async fn disarm_space(&self, id: u64) -> Result<(), EtcdCallError> {
         self.disarm_space_alarm(id).await
     }
 
     #[deprecated = "renamed to `granted_lease_ttl`"]
-    pub async fn granted(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
+    pub async fn granted(&self, lease: i64) -> Result<Option<i64>, EtcdCallError> {
         self.granted_lease_ttl(lease).await
     }
 
-    #[deprecated = "renamed to `member_report`"]
-    pub async fn report(&self) -> Result<MemberReport, CallFailed> {
-        self.member_report().await
+    #[deprecated = "renamed to `fetch_member_report`"]
+    pub async fn report(&self) -> Result<MemberStatusResponse, EtcdCallError> {
+        self.fetch_member_report().await
     }
 
     #[deprecated = "renamed to `user_roles`"]
-    pub async fn roles_of(&self, user: &str) -> Result<BTreeSet<String>, CallFailed> {
+    pub async fn roles_of(&self, user: &str) -> Result<BTreeSet<String>, EtcdCallError> {
         self.user_roles(user).await
     }
 }
 
-impl MemberReport {
+impl MemberStatusResponse {
     #[deprecated = "renamed to `members_with_space_alarm`"]
     pub fn full_members(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_space_alarm()
@@ -1067,12 +1128,12 @@ impl Metrics {
 
 impl Observed {
     #[deprecated = "renamed to `report_by_ordinal`"]
-    pub fn answer_of(&self, ordinal: u32) -> Option<&MemberReport> {
+    pub fn answer_of(&self, ordinal: u32) -> Option<&MemberStatusResponse> {
         self.report_by_ordinal(ordinal)
     }
 
     #[deprecated = "renamed to `responding_voters`"]
-    pub fn answering_voters(&self) -> Vec<(&PodView, &MemberReport)> {
+    pub fn answering_voters(&self) -> Vec<(&PodView, &MemberStatusResponse)> {
         self.responding_voters()
     }
 
@@ -1086,9 +1147,9 @@ impl Observed {
         self.discard_split_brain_report()
     }
 
-    #[deprecated = "renamed to `recorded_member`"]
+    #[deprecated = "renamed to `member_status_by_id`"]
     pub fn recorded(&self, id: u64) -> Option<&MemberStatus> {
-        self.recorded_member(id)
+        self.member_status_by_id(id)
     }
 
     #[deprecated = "renamed to `recorded_external_members`"]
@@ -1110,15 +1171,15 @@ impl Observed {
     }
 
     #[deprecated = "renamed to `responding_voter_endpoints`"]
-    pub fn voters_to_ask(&self) -> Vec<(MemberEndpoint<'_>, &MemberReport)> {
+    pub fn voters_to_ask(&self) -> Vec<(MemberEndpoint<'_>, &MemberStatusResponse)> {
         self.responding_voter_endpoints()
     }
 }
 
 impl PeerListeners {
-    #[deprecated = "renamed to `for_transition`"]
+    #[deprecated = "renamed to `for_tls_migration`"]
     pub fn between(peers: PeerConnections, over_tls: bool) -> Self {
-        Self::for_transition(peers, over_tls)
+        Self::for_tls_migration(peers, over_tls)
     }
 }
 
@@ -1141,9 +1202,9 @@ impl PodMetadata {
 }
 
 impl PodView {
-    #[deprecated = "renamed to `is_active`"]
+    #[deprecated = "renamed to `is_running_and_not_deleted`"]
     pub fn runs_on(&self) -> bool {
-        self.is_active()
+        self.is_running_and_not_deleted()
     }
 }
 
@@ -1205,19 +1266,19 @@ impl ReconcileMemory {
         self.is_already_applied(cluster, object, wanted, seen)
     }
 
-    #[deprecated = "renamed to `is_spec_confirmed`"]
+    #[deprecated = "renamed to `is_cached_spec_current`"]
     pub fn is_latest(&self, cluster: &EtcdCluster) -> bool {
-        self.is_spec_confirmed(cluster)
+        self.is_cached_spec_current(cluster)
     }
 
-    #[deprecated = "renamed to `is_superseded`"]
+    #[deprecated = "renamed to `is_resource_version_stale`"]
     pub fn is_past(&self, cluster: &EtcdCluster, object: &str, revision: &str) -> bool {
-        self.is_superseded(cluster, object, revision)
+        self.is_resource_version_stale(cluster, object, revision)
     }
 
-    #[deprecated = "renamed to `is_known_in_sync`"]
+    #[deprecated = "renamed to `are_objects_known_in_sync`"]
     pub fn is_unchanged(&self, cluster: &EtcdCluster, picture: u64) -> bool {
-        self.is_known_in_sync(cluster, picture)
+        self.are_objects_known_in_sync(cluster, picture)
     }
 
     #[deprecated = "renamed to `cache_certificates`"]
@@ -1242,9 +1303,9 @@ impl ReconcileMemory {
         self.record_user_sync(cluster, picture, look)
     }
 
-    #[deprecated = "renamed to `is_user_sync_current`"]
+    #[deprecated = "renamed to `can_skip_user_sync`"]
     pub fn knows_users(&self, cluster: &EtcdCluster, picture: u64) -> bool {
-        self.is_user_sync_current(cluster, picture)
+        self.can_skip_user_sync(cluster, picture)
     }
 
     #[deprecated = "renamed to `is_secret_check_due`"]
@@ -1252,14 +1313,14 @@ impl ReconcileMemory {
         self.is_secret_check_due(cluster)
     }
 
-    #[deprecated = "renamed to `record_in_sync`"]
+    #[deprecated = "renamed to `record_objects_in_sync`"]
     pub fn nothing_differs(&self, cluster: &EtcdCluster, picture: u64) {
-        self.record_in_sync(cluster, picture)
+        self.record_objects_in_sync(cluster, picture)
     }
 
-    #[deprecated = "renamed to `record_superseded`"]
+    #[deprecated = "renamed to `record_stale_resource_version`"]
     pub fn passed(&self, cluster: &EtcdCluster, object: String, revision: &str) {
-        self.record_superseded(cluster, object, revision)
+        self.record_stale_resource_version(cluster, object, revision)
     }
 
     #[deprecated = "renamed to `next_backoff_delay`"]
@@ -1267,14 +1328,14 @@ impl ReconcileMemory {
         self.next_backoff_delay(cluster, what, longest)
     }
 
-    #[deprecated = "renamed to `record_rejection`"]
+    #[deprecated = "renamed to `record_rejected_write`"]
     pub fn refused(&self, cluster: &EtcdCluster, write: (String, String)) {
-        self.record_rejection(cluster, write)
+        self.record_rejected_write(cluster, write)
     }
 
-    #[deprecated = "renamed to `recent_rejection`"]
+    #[deprecated = "renamed to `recently_rejected_write`"]
     pub fn refused_lately(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
-        self.recent_rejection(cluster)
+        self.recently_rejected_write(cluster)
     }
 
     #[deprecated = "renamed to `time_since_status_write`"]
@@ -1282,9 +1343,9 @@ impl ReconcileMemory {
         self.time_since_status_write(cluster)
     }
 
-    #[deprecated = "renamed to `starting_status`"]
+    #[deprecated = "renamed to `status_at_reconcile_start`"]
     pub fn status(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
-        self.starting_status(cluster)
+        self.status_at_reconcile_start(cluster)
     }
 
     #[deprecated = "renamed to `take_concurrent_status`"]
@@ -1341,9 +1402,9 @@ impl Restore {
 }
 
 impl RestoreResolver<'_> {
-    #[deprecated = "renamed to `observe`"]
+    #[deprecated = "renamed to `observe_restore`"]
     pub async fn look(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
-        self.observe(observed, now).await
+        self.observe_restore(observed, now).await
     }
 }
 
@@ -1402,7 +1463,7 @@ impl ServerSideEncryption {
     }
 }
 
-impl SpecVersion {
+impl DesiredStateVersion {
     #[deprecated = "renamed to `from_cluster`"]
     pub fn of(cluster: &EtcdCluster) -> Self {
         Self::from_cluster(cluster)
@@ -1416,7 +1477,7 @@ impl Store {
     }
 }
 
-impl Stores {
+impl ObjectCaches {
     #[deprecated = "renamed to `wait_until_synced`"]
     pub fn filled(&self) -> CachesSynced {
         self.wait_until_synced()
@@ -1495,4 +1556,221 @@ impl WriteFailed {
     pub fn refusal(&self) -> Option<Waiting> {
         self.permanent_rejection()
     }
+}
+
+impl crate::cluster::identity::ClusterIdentity {
+    #[deprecated = "renamed to `recovery_member_name`"]
+    pub fn recovering_member(&self, ordinal: u32, recovery: u32) -> String {
+        self.recovery_member_name(ordinal, recovery)
+    }
+
+    #[deprecated = "renamed to `restore_cluster_token`"]
+    pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
+        self.restore_cluster_token(backup, replaces)
+    }
+
+    #[deprecated = "renamed to `namespace_name_and_uid`"]
+    pub fn full_name(&self) -> String {
+        self.namespace_name_and_uid()
+    }
+
+    #[deprecated = "renamed to `label_selector`"]
+    pub fn selector(&self) -> String {
+        self.label_selector()
+    }
+
+    #[deprecated = "renamed to `member_name`"]
+    pub fn member(&self, ordinal: u32) -> String {
+        self.member_name(ordinal)
+    }
+
+    #[deprecated = "renamed to `restored_cluster_and_member_id`"]
+    pub fn restored_ids(&self, backup: &str, replaces: Option<&String>) -> (u64, u64) {
+        self.restored_cluster_and_member_id(backup, replaces)
+    }
+}
+
+impl crate::etcd::exit_cause::ExitCause {
+    #[deprecated = "renamed to `is_data_loss`"]
+    pub fn tell_of_a_loss(self) -> bool {
+        self.is_data_loss()
+    }
+
+    #[deprecated = "renamed to `from_message`"]
+    pub fn of(message: &str) -> Option<Self> {
+        Self::from_message(message)
+    }
+}
+
+impl crate::metrics::Metrics {
+    #[deprecated = "renamed to `operator_state`"]
+    pub fn standing(&self) -> crate::metrics::OperatorState {
+        self.operator_state()
+    }
+
+    #[deprecated = "renamed to `encode_text`"]
+    pub fn text(&self) -> Result<String, std::fmt::Error> {
+        self.encode_text()
+    }
+}
+
+impl crate::observe::Observed {
+    #[deprecated = "renamed to `report_by_id`"]
+    pub fn report_of(&self, id: u64) -> Option<&crate::etcd::MemberStatusResponse> {
+        self.report_by_id(id)
+    }
+}
+
+impl crate::tls::ExternalCertificate {
+    #[deprecated = "renamed to `validate_for_names`"]
+    pub fn check(
+        &self,
+        names: &[String],
+        now: jiff::Timestamp,
+    ) -> Result<(), crate::tls::TlsError> {
+        self.validate_for_names(names, now)
+    }
+}
+
+impl crate::etcd::MemberClient {
+    #[deprecated = "renamed to `list_roles`"]
+    pub async fn roles(&self) -> Result<Vec<String>, crate::etcd::EtcdCallError> {
+        self.list_roles().await
+    }
+
+    #[deprecated = "renamed to `list_users`"]
+    pub async fn users(&self) -> Result<Vec<String>, crate::etcd::EtcdCallError> {
+        self.list_users().await
+    }
+
+    #[deprecated = "renamed to `linearizable_member_list`"]
+    pub async fn membership(&self) -> Result<Vec<crate::etcd::Member>, crate::etcd::EtcdCallError> {
+        self.linearizable_member_list().await
+    }
+
+    #[deprecated = "renamed to `remove_member`"]
+    pub async fn remove(&self, id: u64) -> Result<(), crate::etcd::EtcdCallError> {
+        self.remove_member(id).await
+    }
+
+    #[deprecated = "renamed to `linearizable_revision`"]
+    pub async fn revision(&self) -> Result<i64, crate::etcd::EtcdCallError> {
+        self.linearizable_revision().await
+    }
+
+    #[deprecated = "renamed to `role_permissions`"]
+    pub async fn permissions(
+        &self,
+        role: &str,
+    ) -> Result<crate::etcd::Permissions, crate::etcd::EtcdCallError> {
+        self.role_permissions(role).await
+    }
+
+    #[deprecated = "renamed to `promote_learner`"]
+    pub async fn promote(&self, id: u64) -> Result<(), crate::etcd::EtcdCallError> {
+        self.promote_learner(id).await
+    }
+}
+
+impl crate::etcd::MemberStatusResponse {
+    #[deprecated = "renamed to `corrupt_alarm_member_ids`"]
+    pub fn corrupt_alarms(&self) -> impl Iterator<Item = u64> + '_ {
+        self.corrupt_alarm_member_ids()
+    }
+
+    #[deprecated = "renamed to `is_named_in_corrupt_alarm`"]
+    pub fn has_corrupt_alarm(&self) -> bool {
+        self.is_named_in_corrupt_alarm()
+    }
+
+    #[deprecated = "renamed to `has_nospace_alarm`"]
+    pub fn has_space_alarm(&self) -> bool {
+        self.has_nospace_alarm()
+    }
+}
+
+impl crate::explain::Explanation {
+    #[deprecated = "renamed to `from_plan`"]
+    pub fn of(
+        desired: &crate::validate::Desired,
+        observed: &crate::observe::Observed,
+        plan: &crate::plan::Plan,
+    ) -> Self {
+        Self::from_plan(desired, observed, plan)
+    }
+}
+
+impl crate::api::version::VersionChangeError {
+    #[deprecated = "renamed to `condition_reason`"]
+    pub fn reason(self) -> &'static str {
+        self.condition_reason()
+    }
+}
+
+impl crate::api::version::EtcdVersion {
+    #[deprecated = "renamed to `is_defragmentation_safe`"]
+    pub fn defragments_safely(self) -> bool {
+        self.is_defragmentation_safe()
+    }
+}
+
+impl crate::plan::Action {
+    #[deprecated = "renamed to `event_reason`"]
+    pub fn reason(&self) -> &'static str {
+        self.event_reason()
+    }
+}
+
+impl crate::plan::RestartReason {
+    #[deprecated = "renamed to `can_be_postponed`"]
+    pub fn can_wait(self) -> bool {
+        self.can_be_postponed()
+    }
+
+    #[deprecated = "renamed to `event_reason`"]
+    pub fn reason(self) -> &'static str {
+        self.event_reason()
+    }
+}
+
+impl crate::memory::ReconcileMemory {
+    #[deprecated = "renamed to `track_and_detect_compaction`"]
+    pub fn is_compacting(
+        &self,
+        cluster: &crate::api::EtcdCluster,
+        databases: &std::collections::BTreeMap<u32, crate::etcd::DatabaseStatus>,
+    ) -> bool {
+        self.track_and_detect_compaction(cluster, databases)
+    }
+}
+
+impl crate::observe::RestoreResolver<'_> {
+    #[deprecated = "renamed to `observe_restore`"]
+    pub async fn observe(
+        &self,
+        observed: &crate::observe::Observed,
+        now: jiff::Timestamp,
+    ) -> Option<crate::observe::RestoreView> {
+        self.observe_restore(observed, now).await
+    }
+}
+
+pub mod controller_users_diff {
+    #[deprecated]
+    pub use crate::controller::users::diff::permissions_from_spec as permissions;
+}
+
+pub mod cluster_desired {
+    #[deprecated]
+    pub use crate::cluster::desired::DowngradeTarget as Downgrade;
+}
+
+pub mod cluster_quorum {
+    #[deprecated]
+    pub use crate::cluster::quorum::quorum_size as quorum;
+}
+
+pub mod k8s_quantity {
+    #[deprecated]
+    pub use crate::k8s::quantity::max_quantity as larger;
 }

@@ -9,11 +9,11 @@ use kube::core::Status;
 
 /// Formats an error and its sources on one line.
 #[must_use]
-pub fn error_chain(error: &(dyn Error + 'static)) -> String {
-    let error = unwrap_client_error(error);
+pub fn error_chain_to_string(error: &(dyn Error + 'static)) -> String {
+    let error = inner_kube_or_etcd_error(error);
     let mut text = error.to_string();
     let mut next = error.source();
-    while let Some(cause) = next.map(unwrap_client_error) {
+    while let Some(cause) = next.map(inner_kube_or_etcd_error) {
         let cause_text = cause.to_string();
         if !text.contains(&cause_text) {
             text = format!("{text}: {cause_text}");
@@ -23,7 +23,7 @@ pub fn error_chain(error: &(dyn Error + 'static)) -> String {
     text
 }
 
-fn unwrap_client_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+fn inner_kube_or_etcd_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let boxed = || error.downcast_ref::<Box<etcd_client::Error>>().map(AsRef::as_ref);
     if let Some(kube::Error::Api(status)) = error.downcast_ref() {
         return &**status;
@@ -55,14 +55,18 @@ mod tests {
         let inside = tonic::transport::Endpoint::from_shared("").expect_err("no address");
         let expected = format!("failed to reach demo-0: {inside}");
         let error = Unreachable(Box::new(inside.into()));
-        assert!(error_chain(&error).starts_with(&expected), "{}", error_chain(&error));
-        assert!(!error_chain(&error).contains("transport error: "));
+        assert!(
+            error_chain_to_string(&error).starts_with(&expected),
+            "{}",
+            error_chain_to_string(&error)
+        );
+        assert!(!error_chain_to_string(&error).contains("transport error: "));
     }
 
     #[test]
     fn api_errors_show_their_message() {
         let status = kube::core::Status::failure("the server is busy", "ServiceUnavailable");
         let error = kube::Error::Api(Box::new(status));
-        assert_eq!(error_chain(&error), "the server is busy: ServiceUnavailable");
+        assert_eq!(error_chain_to_string(&error), "the server is busy: ServiceUnavailable");
     }
 }

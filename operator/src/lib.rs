@@ -32,7 +32,7 @@ pub mod validate;
 
 pub use crate::compat::root::*;
 pub use crate::controller::leader_election::LeaderElectionConfig;
-pub use api::{EtcdCluster, crd};
+pub use api::{EtcdCluster, cluster_crd};
 pub use backend::{Backend, Clock, Dial};
 pub use controller::{Options, run};
 pub use etcd_database as database;

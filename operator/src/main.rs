@@ -13,14 +13,16 @@ use kube::client::ClientBuilder;
 use operator::{
     Backend, LeaderElectionConfig, Metrics, Options,
     agent::{
-        Agent, AgentContext, open_directory, production_http_client, proxy_variables,
+        AgentCommand, AgentContext, open_directory, production_http_client, proxy_variables,
         start_http_server,
     },
     backend::{SystemClock, TcpDial},
     cluster::{identity, identity::DEFAULT_DOMAIN},
-    error::error_chain,
+    error::error_chain_to_string,
     k8s::timeout::RequestTimeoutLayer,
-    manager::{client, crds::CrdMonitor, heap, own_pod::own_image, server_clock::ServerClock},
+    manager::{
+        client, crds::CrdMonitor, heap, own_pod::fetch_operator_image, server_clock::ServerClock,
+    },
     resources::FIELD_MANAGER,
 };
 use tokio::net::TcpListener;
@@ -50,7 +52,7 @@ enum Command {
     },
     /// Internal commands that the operator runs in backup, restore and log archiver pods.
     #[command(subcommand, hide = true)]
-    Agent(Agent),
+    Agent(AgentCommand),
 }
 
 #[derive(Args)]
@@ -112,7 +114,7 @@ enum LogFormat {
 }
 
 fn main() -> ExitCode {
-    operator::manager::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_on_broken_pipe();
     match Cli::parse().command {
         Command::Crd { name } => print_crds(name.as_deref()),
         Command::Agent(agent) => {
@@ -124,7 +126,7 @@ fn main() -> ExitCode {
             match run(flags) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(failure) => {
-                    error!("{}", error_chain(failure.as_ref()));
+                    error!("{}", error_chain_to_string(failure.as_ref()));
                     ExitCode::FAILURE
                 }
             }
@@ -132,7 +134,7 @@ fn main() -> ExitCode {
         Command::Explain(flags) => match explain(flags) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                eprintln!("{}", error_chain(failure.as_ref()));
+                eprintln!("{}", error_chain_to_string(failure.as_ref()));
                 ExitCode::FAILURE
             }
         },
@@ -160,11 +162,11 @@ fn print_crds(name: Option<&str>) -> ExitCode {
 const TERMINATION_LOG: &str = "/dev/termination-log";
 
 #[tokio::main(flavor = "current_thread")]
-async fn run_agent(agent: &Agent) -> ExitCode {
+async fn run_agent(agent: &AgentCommand) -> ExitCode {
     let variables = std::env::vars().collect();
     let http = match production_http_client(&variables) {
         Ok(http) => http,
-        Err(failure) => return finish_agent(1, &error_chain(&failure)),
+        Err(failure) => return report_agent_exit(1, &error_chain_to_string(&failure)),
     };
     let context = AgentContext {
         etcd: Arc::new(TcpDial),
@@ -175,18 +177,18 @@ async fn run_agent(agent: &Agent) -> ExitCode {
         serve: Arc::new(start_http_server),
         stop: match agent {
             // The log archiver handles signals so that it can flush the writes it has received.
-            Agent::Follow(_) => shutdown_signal().boxed().shared(),
+            AgentCommand::Follow(_) => shutdown_signal().boxed().shared(),
             _ => pending().boxed().shared(),
         },
     };
-    if let Agent::Backup(job) = agent {
+    if let AgentCommand::Backup(job) = agent {
         job.clean_store_volume();
     }
     let (code, message) = agent.run_to_exit_status(&context).await;
-    finish_agent(code, &message)
+    report_agent_exit(code, &message)
 }
 
-fn finish_agent(code: u8, message: &str) -> ExitCode {
+fn report_agent_exit(code: u8, message: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG).exists()
         && let Err(failure) = std::fs::write(TERMINATION_LOG, message)
     {
@@ -235,7 +237,7 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
             () = stop.clone() => return Ok(()),
         }
     }
-    tokio::spawn(heap::trim_periodically());
+    tokio::spawn(heap::trim_heap_periodically());
     operator::run(real_backend(kube, clock), options, stop).await;
     Ok(())
 }
@@ -257,7 +259,7 @@ async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     let name = std::env::var("POD_NAME").ok()?;
     let mounted = std::fs::read_to_string(NAMESPACE_FILE).unwrap_or_default();
     let namespace = pod_namespace(&mounted, std::env::var("LEASE_NAMESPACE").ok())?;
-    own_image(kube, &namespace, &name).await
+    fetch_operator_image(kube, &namespace, &name).await
 }
 
 /// Returns the namespace of the operator's pod. `mounted` is the content of [`NAMESPACE_FILE`], which is empty if no

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 /// The etcd revisions of all available copies of a cluster's data. No quorum recovery lies between the copies.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DataCopies {
+pub(crate) struct DataCopyRevisions {
     /// The revisions of full backups whose snapshot is in the store.
     pub(crate) snapshots: Vec<i64>,
     /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
@@ -45,7 +45,7 @@ pub(crate) struct RestorableRevisions {
 }
 
 impl RestorableRevisions {
-    pub(crate) fn from_copies(mut copies: DataCopies) -> Self {
+    pub(crate) fn from_copies(mut copies: DataCopyRevisions) -> Self {
         copies.snapshots.sort_unstable();
         copies.log.sort_unstable();
         let mut log = copies.log.iter().peekable();
@@ -65,22 +65,22 @@ impl RestorableRevisions {
         Self { ranges, known, on_volume: copies.volumes.into_iter().max() }
     }
 
-    pub(crate) fn highest_in_store(&self) -> Option<i64> {
+    pub(crate) fn highest_revision_in_store(&self) -> Option<i64> {
         self.ranges.last().map(|range| *range.end())
     }
 
     /// Returns the highest recoverable revision and its location. If a volume and the store both have it, the volume is
     /// preferred, because recovering from a volume is faster and keeps the cluster ID.
     pub(crate) fn highest_revision(&self) -> Option<(i64, RecoverySource)> {
-        match self.highest_in_store() > self.on_volume {
-            true => Some((self.highest_in_store()?, RecoverySource::Store)),
+        match self.highest_revision_in_store() > self.on_volume {
+            true => Some((self.highest_revision_in_store()?, RecoverySource::Store)),
             false => Some((self.on_volume?, RecoverySource::Volume)),
         }
     }
 
     /// Returns the gap if the backup store has records of revisions above the highest one that it can restore.
-    pub(crate) fn final_gap(&self) -> Option<RevisionGap> {
-        let restorable = self.highest_in_store();
+    pub(crate) fn unrestorable_tail(&self) -> Option<RevisionGap> {
+        let restorable = self.highest_revision_in_store();
         self.known
             .filter(|known| Some(*known) > restorable)
             .map(|known| RevisionGap { restorable, known })
@@ -95,29 +95,29 @@ mod tests {
 
     fn from_store(snapshots: &[i64], missing: &[i64], log: &[(i64, i64)]) -> RestorableRevisions {
         let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
-        let copies = DataCopies { snapshots, missing_snapshots, log, volumes: Vec::new() };
+        let copies = DataCopyRevisions { snapshots, missing_snapshots, log, volumes: Vec::new() };
         RestorableRevisions::from_copies(copies)
     }
 
     #[test]
     fn a_missing_object_is_a_gap_only_if_nothing_else_has_its_revisions() {
         let gap = |restorable, known| Some(RevisionGap { restorable, known });
-        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 12)]).final_gap(), gap(Some(5), 12));
-        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 8)]).final_gap(), gap(Some(5), 8));
-        assert_eq!(from_store(&[1], &[7], &[(2, 5)]).final_gap(), gap(Some(5), 7));
-        assert_eq!(from_store(&[], &[7], &[(8, 9)]).final_gap(), gap(None, 9));
-        assert_eq!(from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).final_gap(), None);
-        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).final_gap(), None);
+        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 12)]).unrestorable_tail(), gap(Some(5), 12));
+        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 8)]).unrestorable_tail(), gap(Some(5), 8));
+        assert_eq!(from_store(&[1], &[7], &[(2, 5)]).unrestorable_tail(), gap(Some(5), 7));
+        assert_eq!(from_store(&[], &[7], &[(8, 9)]).unrestorable_tail(), gap(None, 9));
+        assert_eq!(from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).unrestorable_tail(), None);
+        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).unrestorable_tail(), None);
     }
 
     #[test]
     fn the_store_is_preferred_only_when_it_is_ahead_of_every_volume() {
         let highest = |volumes: &[i64]| {
-            let copies = DataCopies {
+            let copies = DataCopyRevisions {
                 snapshots: vec![4],
                 log: vec![(5, 7)],
                 volumes: volumes.into(),
-                ..DataCopies::default()
+                ..DataCopyRevisions::default()
             };
             RestorableRevisions::from_copies(copies).highest_revision()
         };

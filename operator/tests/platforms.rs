@@ -63,7 +63,7 @@ fn operator_namespace_is_not_pruned_and_its_pdb_allows_drains() {
         std::fs::read_to_string(path).expect("it is there")
     };
     let namespace: Value = serde_saphyr::from_str(&read("namespace/namespace.yaml")).expect("YAML");
-    let definition = json!(operator::crd().metadata.annotations);
+    let definition = json!(operator::cluster_crd().metadata.annotations);
     for tool in ["argocd.argoproj.io/sync-options", "kustomize.toolkit.fluxcd.io/prune"] {
         let word = &namespace["metadata"]["annotations"][tool];
         assert!(word.is_string() && *word == definition[tool], "{tool}");

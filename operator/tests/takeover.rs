@@ -20,8 +20,8 @@ use kube::{
 };
 use operator::{
     EtcdCluster,
-    etcd::{Member, MemberReport},
-    observe::{ClusterObjects, Membership, Packed, Stores},
+    etcd::{Member, MemberStatusResponse},
+    observe::{ClusterObjects, CompressedObject, Membership, ObjectCaches},
     plan::plan,
     resources::{self, drift, services, stateful_set},
     validate::{Desired, validate},
@@ -35,7 +35,7 @@ fn load_fixture(file: &str) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-fn store_from_fixtures<K>(files: &[&str]) -> Store<Packed<K>>
+fn store_from_fixtures<K>(files: &[&str]) -> Store<CompressedObject<K>>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Clone + 'static,
 {
@@ -46,7 +46,7 @@ where
         let items = object["items"].as_array().cloned();
         for item in items.unwrap_or_else(|| vec![object]) {
             let object: K = serde_json::from_value(item).expect("an object of this kind");
-            writer.apply_watcher_event(&Event::InitApply(Packed::new(&object)));
+            writer.apply_watcher_event(&Event::InitApply(CompressedObject::new(&object)));
         }
     }
     writer.apply_watcher_event(&Event::InitDone);
@@ -57,7 +57,7 @@ fn observe_recorded_cluster() -> (Desired, ClusterObjects) {
     let cluster: EtcdCluster =
         serde_json::from_value(load_fixture("etcdcluster.json")).expect("an EtcdCluster");
     let desired = validate(&cluster, "cluster.local").expect("a valid one");
-    let stores = Stores {
+    let stores = ObjectCaches {
         pods: store_from_fixtures::<Pod>(&["pods.json"]),
         claims: store_from_fixtures::<PersistentVolumeClaim>(&["claims.json"]),
         stateful_sets: store_from_fixtures::<StatefulSet>(&["statefulset.json"]),
@@ -89,7 +89,7 @@ fn add_member_reports(desired: &Desired, objects: &mut ClusterObjects) {
             client_urls: vec![desired.identity.client_url(ordinal)],
             learner: false,
         });
-        let report = MemberReport {
+        let report = MemberStatusResponse {
             member_id: hex(&member.id),
             cluster_id,
             leader,

@@ -4,15 +4,15 @@
 
 use crate::{
     cli::{
-        AnyOperator, Fuzz,
-        output::{color::Colorizer, page::run_log::RunLog, progress::Progress},
+        AdapterOptions, FuzzArgs,
+        output::{color::Colorizer, page::run_log::RunLog, progress::ProgressSpinner},
     },
     client::{Cluster, UserObject},
     fuzz::{
         generator::ScenarioGenerator,
         stats::CampaignStats,
         swarm::FaultGenerator,
-        worker::{Task, TaskResult, Worker, WorkerError},
+        worker::{TaskResult, Worker, WorkerError, WorkerTask},
     },
     report::{
         Report, UntestedFault, Verdict,
@@ -40,9 +40,9 @@ pub mod root {
     #[deprecated]
     pub mod adapter {
         pub use chaos::adapter::{
-            Adapter, AdapterError as AdapterFailed, ClusterChange as Change, ClusterKind as Kind,
-            EvaluationSummary as Reading, Expression, ImageBehavior as Image,
-            ReadExpressions as Read, Template, cluster_api_resource as resource_of,
+            Adapter, AdapterError as AdapterFailed, ClusterChange as Change,
+            ClusterFieldExpressions as Read, ClusterKind as Kind, EvaluationSummary as Reading,
+            Expression, ImageBehavior as Image, Template, cluster_api_resource as resource_of,
             cluster_kind as kind_of,
         };
     }
@@ -55,8 +55,8 @@ pub mod root {
         }
         pub mod offered {
             pub use crate::report::card::offered::{
-                SupportedScenario as Offered, UnsupportedSentence as NotOffered,
-                find_invalid_cannot_entry as unknown, first_non_portable_sentence as ours_alone,
+                SupportedScenario as Offered, UnsupportedScenarioLine as NotOffered,
+                find_invalid_cannot_entry as unknown, first_non_portable_line as ours_alone,
                 reduce_to_supported as offered,
             };
         }
@@ -78,20 +78,22 @@ pub mod root {
             ScheduledFault, all_definitions as rows,
         };
         pub use chaos::world::{
-            OperatorInterceptor as OperatorWire, STALE_READ_SITUATION as READ_THE_PAST, SimPods,
-            kill_situation_name as died,
+            OperatorInterceptor as OperatorWire, STALE_READ_COVERAGE_KEY as READ_THE_PAST, SimPods,
+            operator_kill_coverage_key as died,
         };
     }
     #[deprecated]
     pub mod kubernetes {
-        pub use crate::worlds::kube::{KubeOptions, OperatorChoice, ReachChoice};
+        pub use crate::worlds::kube::{
+            KubeOptions, OperatorChoice, PodAccessChoice as ReachChoice,
+        };
         pub mod commands {
             pub use crate::worlds::kube::host_commands::{
                 HostCommand as Offer, HostCommandTable as Commands,
             };
         }
         use crate::{
-            report::run::{EventSink, RunResult},
+            report::run::{EventSink, RunOutcomeWithTrace},
             worlds::{PreparedWorld, RunRequest, kube::host_commands::HostCommandTable},
         };
 
@@ -100,7 +102,7 @@ pub mod root {
             commands: &HostCommandTable,
             request: &RunRequest,
             tell: EventSink<'_>,
-        ) -> Result<RunResult, chaos::world::WorldSetupError> {
+        ) -> Result<RunOutcomeWithTrace, chaos::world::WorldSetupError> {
             PreparedWorld::Kube { options: options.clone(), commands: commands.clone() }
                 .run(request, tell)
         }
@@ -115,7 +117,7 @@ pub mod root {
     #[deprecated]
     pub mod overheard {
         pub use crate::report::log_capture::{
-            CaptureLayer as Overhear, captured_errors as heard, layer,
+            CaptureLayer as Overhear, captured_errors as heard, filtered_capture_layer as layer,
         };
     }
     #[deprecated]
@@ -126,7 +128,8 @@ pub mod root {
         };
         pub mod card {
             pub use chaos::mutants::card::{
-                BugScore as Score, median_seeds, render_markdown as page,
+                BugScore as Score, median_scenarios_to_detect as median_seeds,
+                render_markdown as page,
             };
         }
         pub mod habit {
@@ -155,9 +158,9 @@ pub mod root {
         pub use crate::{
             cli::WorldKind,
             report::run::{
-                ClusterSnapshot, Episode, EpisodeGenerator as Episodes, EventSink as Tell,
-                Marker as Mark, MarkerKind as About, PodRole as Role, RunResult as Ran,
-                SoakConfig as Soak, SoakProgress,
+                ClusterSnapshot, DiagramMarker as Mark, Episode, EpisodeGenerator as Episodes,
+                EventSink as Tell, MarkerKind as About, PodRole as Role,
+                RunOutcomeWithTrace as Ran, SoakConfig as Soak, SoakProgress,
             },
             runner::{RunEvent as Event, RunOutcome as Outcome},
             worlds::RunRequest as Request,
@@ -215,14 +218,15 @@ pub mod root {
     #[deprecated]
     pub mod strikes {
         pub use chaos::world::{
-            OperatorInterceptor as OperatorWire, STALE_READ_SITUATION as READ_THE_PAST,
-            kill_situation_name as died,
+            OperatorInterceptor as OperatorWire, STALE_READ_COVERAGE_KEY as READ_THE_PAST,
+            operator_kill_coverage_key as died,
         };
     }
     #[deprecated]
     pub mod text {
         pub use chaos::text::{
-            ReadTextError as NotText, decode, is_blank, normalize_shell_line as line_for_shell,
+            ReadTextError as NotText, decode_text as decode,
+            is_whitespace_or_zero_width as is_blank, normalize_shell_line as line_for_shell,
             normalize_shell_script as lines_for_shell, read_file as read,
             to_ascii_quote as plain_quote,
         };
@@ -230,7 +234,8 @@ pub mod root {
     #[deprecated]
     pub mod user {
         pub use crate::client::{
-            Cluster, Leftovers, User, UserObject as Own, VolumeRetention as Volumes,
+            Cluster, LeftoverObjects as Leftovers, User, UserObject as Own,
+            VolumeRetention as Volumes,
         };
         pub mod objects {
             pub use crate::client::{UserObject as Own, objects::UserObjectKind as Kind};
@@ -242,27 +247,58 @@ pub mod root {
     }
     #[deprecated]
     pub mod world {
-        pub use crate::client::Leftovers;
+        pub use crate::client::LeftoverObjects as Leftovers;
         pub use chaos::world::{
             ActiveFault as Strike, CallCounts as Calls, ExternalOperator as Program,
             NetworkFault as Packets, OPERATOR_RESTART_DELAY as COMES_BACK,
             OperatorInterceptor as OperatorWire, OperatorUnderTest as UnderTest,
-            STALE_READ_SITUATION as READ_THE_PAST, SimPods, World,
+            STALE_READ_COVERAGE_KEY as READ_THE_PAST, SimPods, World,
             WorldOperationError as WorldFailed, WorldResult as Done,
-            WorldSetupError as CannotBegin, kill_situation_name as died, reject_call as refuse,
+            WorldSetupError as CannotBegin, operator_kill_coverage_key as died,
+            reject_call as refuse,
         };
     }
 }
 
 pub mod cli {
     #[deprecated]
+    pub use crate::cli::AdapterOptions as AnyOperator;
+    #[deprecated]
     pub use crate::cli::BUILD_VERSION as BUILD;
+    #[deprecated]
+    pub use crate::cli::CiArgs as Ci;
+    #[deprecated]
+    pub use crate::cli::CompareArgs as Compare;
+    #[deprecated]
+    pub use crate::cli::FuzzArgs as Fuzz;
+    #[deprecated]
+    pub use crate::cli::ListArgs as List;
+    #[deprecated]
+    pub use crate::cli::PlantedArgs as Planted;
+    #[deprecated]
+    pub use crate::cli::ReplayArgs as Replay;
+    #[deprecated]
+    pub use crate::cli::RunArgs as Run;
+    #[deprecated]
+    pub use crate::cli::ScoreCardArgs as Card;
+    #[deprecated]
+    pub use crate::cli::ShrinkArgs as Shrink;
+    #[deprecated]
+    pub use crate::cli::SoakArgs as Soak;
+    #[deprecated]
+    pub use crate::cli::SweepArgs as Sweep;
+    #[deprecated]
+    pub use crate::cli::TestAdapterArgs as TryAdapter;
 }
 
 pub mod fuzz {
     #[deprecated]
+    pub use crate::fuzz::FailureSymptom as Symptom;
+    #[deprecated]
+    pub use crate::fuzz::FuzzRunResult as Attempt;
+    #[deprecated]
     pub use crate::fuzz::{
-        fairness as fair, panic_message as panicked, run_attempt as attempt,
+        fairness as fair, panic_message as panicked, run_fuzz_scenario as attempt,
         run_with_listener as attempt_heard, run_with_planted_bug as attempt_with,
     };
     #[deprecated]
@@ -329,6 +365,8 @@ pub mod fuzz_swarm {
 
 pub mod fuzz_worker {
     #[deprecated]
+    pub use crate::fuzz::worker::WorkerTask as Task;
+    #[deprecated]
     pub use crate::fuzz::worker::{TaskResult as Answer, WorkerError as NoAnswer};
 }
 
@@ -343,7 +381,7 @@ pub mod report {
 
 pub mod runner {
     #[deprecated]
-    pub use crate::report::run::{Marker as Mark, MarkerKind as About};
+    pub use crate::report::run::{DiagramMarker as Mark, MarkerKind as About};
     #[deprecated]
     pub use crate::runner::{
         RunEvent as Event, RunOutcome as Outcome, run_request as run_as, run_with_soak as run_on,
@@ -411,10 +449,10 @@ pub mod scenario_actions {
     #[deprecated]
     pub mod meddling {
         pub use crate::scenario::actions::manual_changes::{
-            COPY_BACKUPS, CREATE_USER_SERVICE as OWN_SERVICE, DELETE_CA_SECRET as DELETE_AUTHORITY,
+            CREATE_USER_SERVICE as OWN_SERVICE, DELETE_CA_SECRET as DELETE_AUTHORITY,
             DELETE_PVCS as DELETE_CLAIMS, FORCE_APPLY_INVALID as APPLY_MISTAKE,
-            FORCE_APPLY_ORIGINAL as REAPPLY, REMOVE_POD_QUOTA as ALLOW_PODS,
-            SET_POD_QUOTA as FIT_PODS,
+            FORCE_APPLY_ORIGINAL as REAPPLY, RECREATE_BACKUP_OBJECTS as COPY_BACKUPS,
+            REMOVE_POD_QUOTA as ALLOW_PODS, SET_POD_QUOTA as FIT_PODS,
         };
     }
     #[deprecated]
@@ -463,6 +501,8 @@ pub mod scenario_diagnostic {
 
 pub mod scenario_matching {
     #[deprecated]
+    pub use crate::scenario::matching::SentenceMismatch as Mismatch;
+    #[deprecated]
     pub use crate::scenario::matching::{
         matching_prefix_len as fits_up_to, parse_statement as read,
     };
@@ -491,6 +531,8 @@ pub mod scenario_version {
 pub mod stop_signal {
     #[deprecated]
     pub use crate::stop_signal::install_handlers as listen;
+    #[deprecated]
+    pub use crate::stop_signal::received_stop_signal as received;
 }
 
 pub mod worlds {
@@ -498,7 +540,7 @@ pub mod worlds {
     pub use crate::{
         report::{
             SimulationCost as Effort,
-            run::{EventSink as Tell, RunResult as Ran},
+            run::{EventSink as Tell, RunOutcomeWithTrace as Ran},
         },
         worlds::{
             PrepareOutcome as Entered, PreparedWorld as Ground, RunRequest as Request,
@@ -509,7 +551,7 @@ pub mod worlds {
     pub use chaos::world::WorldSetupError as CannotBegin;
 }
 
-impl AnyOperator {
+impl AdapterOptions {
     #[deprecated = "renamed to `to_args`"]
     pub fn words(&self) -> Vec<String> {
         self.to_args()
@@ -522,14 +564,14 @@ impl CampaignStats {
         self.simulated_days()
     }
 
-    #[deprecated = "renamed to `missing_targets`"]
+    #[deprecated = "renamed to `undercovered_targets`"]
     pub fn missing(&self, times: u64) -> Vec<&str> {
-        self.missing_targets(times)
+        self.undercovered_targets(times)
     }
 
-    #[deprecated = "renamed to `with_targets`"]
+    #[deprecated = "renamed to `with_coverage_targets`"]
     pub fn of(wanted: BTreeSet<String>) -> Self {
-        Self::with_targets(wanted)
+        Self::with_coverage_targets(wanted)
     }
 
     #[deprecated = "renamed to `progress_line`"]
@@ -548,9 +590,9 @@ impl CampaignStats {
         self.runs_per_cpu_minute(wall, jobs)
     }
 
-    #[deprecated = "renamed to `target_count`"]
+    #[deprecated = "renamed to `coverage_target_count`"]
     pub fn to_reach(&self) -> usize {
-        self.target_count()
+        self.coverage_target_count()
     }
 }
 
@@ -611,7 +653,7 @@ impl FaultGenerator {
     }
 }
 
-impl Fuzz {
+impl FuzzArgs {
     #[deprecated = "renamed to `seed_count`"]
     pub fn wanted(&self) -> Option<u64> {
         self.seed_count()
@@ -632,7 +674,7 @@ impl KubeOptions {
     }
 }
 
-impl Progress {
+impl ProgressSpinner {
     #[deprecated = "renamed to `is_visible`"]
     pub fn is_seen(&self) -> bool {
         self.is_visible()
@@ -714,7 +756,7 @@ impl ScoreCard {
     }
 }
 
-impl Task {
+impl WorkerTask {
     #[deprecated = "renamed to `from_seed`"]
     pub fn made_up(seed: u64) -> Self {
         Self::from_seed(seed)
@@ -756,7 +798,7 @@ impl Worker {
     #[deprecated = "renamed to `run_task`"]
     pub fn ask(
         &mut self,
-        task: &Task,
+        task: &WorkerTask,
         limit: Duration,
         is_unwanted: impl Fn() -> bool,
     ) -> Result<TaskResult, WorkerError> {
@@ -767,4 +809,119 @@ impl Worker {
     pub fn hire(arguments: &[String]) -> std::io::Result<Self> {
         Self::spawn(arguments)
     }
+}
+
+impl crate::scenario::actions::ActionDefinition {
+    #[deprecated = "renamed to `to_instruction`"]
+    pub fn once(&'static self) -> crate::scenario::Instruction {
+        self.to_instruction()
+    }
+
+    #[deprecated = "renamed to `with_args`"]
+    pub fn with(
+        &'static self,
+        values: impl Into<Vec<crate::scenario::slot::SlotValue>>,
+    ) -> crate::scenario::Instruction {
+        self.with_args(values)
+    }
+}
+
+impl crate::worlds::process::ProcessFaultInjector {
+    #[deprecated = "renamed to `set_link_up`"]
+    pub fn plug(&self, namespace: &str, name: &str, plugged: bool) -> std::io::Result<()> {
+        self.set_link_up(namespace, name, plugged)
+    }
+
+    #[deprecated = "renamed to `partition_one_way`"]
+    pub fn cut(
+        &self,
+        from: (&str, &str),
+        to: (&str, &str),
+    ) -> std::io::Result<crate::worlds::process::OneWayPartition> {
+        self.partition_one_way(from, to)
+    }
+
+    #[deprecated = "renamed to `remove_one_way_partition`"]
+    pub fn heal(&self, cut: &crate::worlds::process::OneWayPartition) -> std::io::Result<()> {
+        self.remove_one_way_partition(cut)
+    }
+}
+
+impl crate::worlds::process::NamespaceSandbox {
+    #[deprecated = "renamed to `set_resolver`"]
+    pub fn answer_with(&self, names: std::sync::Arc<dyn simulator::net::Resolve>) {
+        self.set_resolver(names)
+    }
+
+    #[deprecated = "renamed to `tmpfs_dir`"]
+    pub fn disk(&self) -> &std::path::Path {
+        self.tmpfs_dir()
+    }
+}
+
+impl crate::cli::output::page::run_log::RunLog {
+    #[deprecated = "renamed to `clipped_to_start_at`"]
+    pub fn since(&self, from: std::time::Duration) -> Self {
+        self.clipped_to_start_at(from)
+    }
+
+    #[deprecated = "renamed to `action_and_violation_markers`"]
+    pub fn marks(&self) -> &[crate::report::run::DiagramMarker] {
+        self.action_and_violation_markers()
+    }
+
+    #[deprecated = "renamed to `clipped_to_end_at`"]
+    pub fn until(&self, end: std::time::Duration) -> Self {
+        self.clipped_to_end_at(end)
+    }
+}
+
+impl crate::report::run::RunOutcomeWithTrace {
+    #[deprecated = "renamed to `from_crash`"]
+    pub fn crashed(reason: String, took: std::time::Duration) -> Self {
+        Self::from_crash(reason, took)
+    }
+}
+
+impl crate::report::AdapterNotes {
+    #[deprecated = "renamed to `to_report_lines`"]
+    pub fn lines(&self) -> Vec<String> {
+        self.to_report_lines()
+    }
+}
+
+impl crate::fuzz::stats::CampaignStats {
+    #[deprecated = "renamed to `add_run`"]
+    pub fn add(&mut self, attempt: &crate::fuzz::FuzzRunResult) {
+        self.add_run(attempt)
+    }
+}
+
+impl crate::report::Report {
+    #[deprecated = "renamed to `failure_explanation`"]
+    pub fn explanation(&self) -> Vec<String> {
+        self.failure_explanation()
+    }
+}
+
+impl crate::worlds::process::ProcessRuntime {
+    #[deprecated = "renamed to `fault_injector`"]
+    pub fn faults(&self) -> crate::worlds::process::ProcessFaultInjector {
+        self.fault_injector()
+    }
+}
+
+pub mod worlds_kube {
+    #[deprecated]
+    pub use crate::worlds::kube::PodAccessChoice as ReachChoice;
+}
+
+pub mod fuzz_fairness {
+    #[deprecated]
+    pub use crate::fuzz::fairness::check_passable as check;
+}
+
+pub mod scenario_slot {
+    #[deprecated]
+    pub use crate::scenario::slot::SlotValue as Value;
 }

@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     // If this fails, a simulation reports the error when it starts. Other commands do not need it.
     let _ = simulator::determinism::prepare_process();
     install_stdout_panic_hook();
-    operator::manager::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_on_broken_pipe();
     init_logging();
     match Cli::try_parse() {
         Ok(cli) => commands::execute(cli),
@@ -54,5 +54,5 @@ fn init_logging() {
             .with_writer(std::io::stderr)
             .with_filter(filter)
     });
-    tracing_subscriber::registry().with(log_capture::layer()).with(shown).init();
+    tracing_subscriber::registry().with(log_capture::filtered_capture_layer()).with(shown).init();
 }

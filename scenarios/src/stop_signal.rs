@@ -11,7 +11,7 @@ use std::{
 };
 
 pub use crate::compat::stop_signal::*;
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 use tokio::{
     runtime,
     signal::unix::{Signal, SignalKind, signal},
@@ -24,7 +24,7 @@ pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 const SIGNAL_EXIT_BASE: u8 = 128;
 
 /// Signals within this period count as one. The `timeout` command sends two: to the process and to its process group.
-const DEBOUNCE_PERIOD: Duration = Duration::from_secs(1);
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.
 static FIRST_SIGNAL: AtomicU8 = AtomicU8::new(0);
@@ -53,12 +53,12 @@ impl fmt::Display for StopSignal {
 }
 
 #[must_use]
-pub fn received() -> Option<StopSignal> {
+pub fn received_stop_signal() -> Option<StopSignal> {
     let number = FIRST_SIGNAL.load(Ordering::Relaxed);
     [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
 }
 
-/// Installs the signal handlers. Afterwards, a first signal does not kill the process, and [`received`] reports it.
+/// Installs the signal handlers. Afterwards, a first signal does not kill the process, and [`received_stop_signal`] reports it.
 ///
 /// # Errors
 ///
@@ -80,10 +80,10 @@ async fn handle_signals(mut interrupt: Signal, mut terminate: Signal) {
             _ = interrupt.recv() => StopSignal::Interrupt,
             _ = terminate.recv() => StopSignal::Terminate,
         };
-        let first = *first.get_or_insert(wall_time());
-        if received().is_none() {
+        let first = *first.get_or_insert(real_monotonic_time());
+        if received_stop_signal().is_none() {
             FIRST_SIGNAL.store(signal as u8, Ordering::Relaxed);
-        } else if wall_time() - first > DEBOUNCE_PERIOD {
+        } else if real_monotonic_time() - first > DUPLICATE_SIGNAL_WINDOW {
             std::process::exit(signal.exit_code().into());
         }
     }

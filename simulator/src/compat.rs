@@ -3,11 +3,11 @@
 //! Each module below is re-exported by the module that it is named after. New code must not use these names.
 
 use crate::{
-    runtime::{SimRuntime, StandIn},
+    runtime::{ImageSubstitute, SimRuntime},
     s3::{Bucket, S3, S3Fault, S3Response},
     world::{
-        CallCounter, ClientTap, Connector, Gateway, Interceptor, Operator, SimWorld, VolumeWrapper,
-        World, WorldResolver,
+        CallCounter, ClientInstrumentation, Connector, Gateway, Interceptor, Operator, SimWorld,
+        VolumeWrapper, World, WorldResolver,
     },
 };
 use bytes::Bytes;
@@ -28,6 +28,10 @@ use tower::BoxError;
 
 pub mod runtime {
     #[deprecated]
+    pub use crate::runtime::ContainerLaunchSpec as Program;
+    #[deprecated]
+    pub use crate::runtime::ImageSubstitute as StandIn;
+    #[deprecated]
     pub use crate::runtime::{
         OneShotExit as Ended, OneShotProcess as Errand, StartRequest as Start,
     };
@@ -40,6 +44,10 @@ pub mod s3 {
 
 pub mod serve {
     #[deprecated]
+    pub use crate::serve::StandaloneEtcdSpec as ClusterSpec;
+    #[deprecated]
+    pub use crate::serve::serve_with_hosts_file as serve_with_hosts;
+    #[deprecated]
     pub use crate::serve::{
         HostsFileError as HostsFailed, KubeconfigError as KubeconfigFailed,
         MemberStartError as MemberFailed, ParseClusterSpecError as NotACluster,
@@ -49,9 +57,11 @@ pub mod serve {
 
 pub mod world {
     #[deprecated]
+    pub use crate::world::API_SERVER_DNS_NAME as API_SERVER;
+    #[deprecated]
     pub use crate::world::{
         CallCounter as Counter, CallDestination as Side, ClientCallCounts as Calls,
-        ClientTap as Tap, ETCD_READ_METHODS as ETCD_READS, InjectedError as Refusal,
+        ClientInstrumentation as Tap, ETCD_READ_METHODS as ETCD_READS, InjectedError as Refusal,
         InterceptDecision as Ruling, Interceptor as Wire, OperatorExit as Ended,
         OutgoingCall as Outgoing, RbacAccess as Access, ServiceRouter as Services,
         VolumeWrapper as InPlaceOf, WatchRewriter as Retell, WorldResolver as Names,
@@ -75,7 +85,7 @@ impl Bucket {
     }
 }
 
-impl ClientTap {
+impl ClientInstrumentation {
     #[deprecated = "renamed to `wrap_etcd_channel`"]
     pub async fn etcd(&self, channel: Channel) -> Result<etcd_client::Client, etcd_client::Error> {
         self.wrap_etcd_channel(channel).await
@@ -138,9 +148,9 @@ impl SimRuntime {
         self.kill_pod_process(namespace, pod)
     }
 
-    #[deprecated = "renamed to `node_host`"]
+    #[deprecated = "renamed to `node_host_id`"]
     pub fn node(&self, node: &str) -> Option<HostId> {
-        self.node_host(node)
+        self.node_host_id(node)
     }
 
     #[deprecated = "renamed to `oom_kill`"]
@@ -153,9 +163,9 @@ impl SimRuntime {
         self.set_registry_down(away)
     }
 
-    #[deprecated = "renamed to `register_stand_in`"]
-    pub fn stand_in(&self, image: &str, with: StandIn) {
-        self.register_stand_in(image, with)
+    #[deprecated = "renamed to `register_image_substitute`"]
+    pub fn stand_in(&self, image: &str, with: ImageSubstitute) {
+        self.register_image_substitute(image, with)
     }
 }
 
@@ -205,4 +215,137 @@ impl WorldResolver {
     pub fn set_dns_fails(&self, fails: bool) {
         self.set_dns_outage(fails)
     }
+}
+
+impl crate::runtime::SimRuntime {
+    #[deprecated = "renamed to `corrupt_database`"]
+    pub fn damage_database(&self, namespace: &str, pod: &str) -> bool {
+        self.corrupt_database(namespace, pod)
+    }
+
+    #[deprecated = "renamed to `pod_hosts_in_namespace`"]
+    pub fn hosts_in(&self, namespace: &str) -> Vec<crate::net::HostId> {
+        self.pod_hosts_in_namespace(namespace)
+    }
+
+    #[deprecated = "renamed to `persistent_volume_disk`"]
+    pub fn disk(&self, volume: &str) -> Option<crate::etcd::Disk> {
+        self.persistent_volume_disk(volume)
+    }
+
+    #[deprecated = "renamed to `pod_host_id`"]
+    pub fn host_of(&self, namespace: &str, pod: &str) -> Option<crate::net::HostId> {
+        self.pod_host_id(namespace, pod)
+    }
+}
+
+impl crate::world::CallCounter {
+    #[deprecated = "renamed to `counts`"]
+    pub fn calls(&self) -> crate::world::ClientCallCounts {
+        self.counts()
+    }
+}
+
+impl crate::world::World {
+    #[deprecated = "renamed to `install_crds`"]
+    pub fn install_crd(&self) -> Result<(), crate::kubernetes::api::ApiError> {
+        self.install_crds()
+    }
+
+    #[deprecated = "renamed to `resolver`"]
+    pub fn names(&self) -> &crate::world::WorldResolver {
+        self.resolver()
+    }
+
+    #[deprecated = "renamed to `start_intercepted_operator`"]
+    pub fn start_operator_on(
+        &self,
+        options: operator::Options,
+        interceptor: Option<std::sync::Arc<dyn crate::world::Interceptor>>,
+    ) -> std::io::Result<crate::world::Operator> {
+        self.start_intercepted_operator(options, interceptor)
+    }
+
+    #[deprecated = "renamed to `client_with_own_api_server`"]
+    pub async fn private_kube_client(
+        &self,
+        host: crate::net::HostId,
+        agent: &'static str,
+        counter: &crate::world::CallCounter,
+    ) -> std::io::Result<kube::Client> {
+        self.client_with_own_api_server(host, agent, counter).await
+    }
+
+    #[deprecated = "renamed to `set_node_power`"]
+    pub fn set_power(&self, node: &str, power: crate::kubernetes::kubelet::NodePowerState) {
+        self.set_node_power(node, power)
+    }
+
+    #[deprecated = "renamed to `with_api_server_state`"]
+    pub fn with_api<T>(
+        &self,
+        action: impl FnOnce(&mut crate::kubernetes::api::ApiServer) -> T,
+    ) -> T {
+        self.with_api_server_state(action)
+    }
+
+    #[deprecated = "renamed to `serve_api_on_listener`"]
+    pub fn serve_api_on(&self, listener: Box<dyn crate::net::Listener>) {
+        self.serve_api_on_listener(listener)
+    }
+
+    #[deprecated = "renamed to `api_server_host`"]
+    pub fn api_host(&self) -> crate::net::HostId {
+        self.api_server_host()
+    }
+}
+
+impl crate::world::Operator {
+    #[deprecated = "renamed to `exit_status`"]
+    pub fn ended(&self) -> Option<crate::world::OperatorExit> {
+        self.exit_status()
+    }
+
+    #[deprecated = "renamed to `create_api_clients`"]
+    pub fn backend(&self) -> operator::Backend {
+        self.create_api_clients()
+    }
+
+    #[deprecated = "renamed to `call_counter`"]
+    pub fn counter(&self) -> &crate::world::CallCounter {
+        self.call_counter()
+    }
+}
+
+impl crate::s3::Bucket {
+    #[deprecated = "renamed to `set_upload_rules`"]
+    pub fn set_rules(&mut self, rules: &[crate::s3::UploadRule]) {
+        self.set_upload_rules(rules)
+    }
+
+    #[deprecated = "renamed to `last_modified`"]
+    pub fn modified(&self, key: &str) -> Option<jiff::Timestamp> {
+        self.last_modified(key)
+    }
+}
+
+impl crate::world::SimWorld {
+    #[deprecated = "renamed to `start_on_platform`"]
+    pub async fn start_on(
+        platform: crate::world::Platform,
+        options: crate::world::WorldOptions,
+        versions: Vec<crate::etcd::Version>,
+    ) -> std::io::Result<Self> {
+        Self::start_on_platform(platform, options, versions).await
+    }
+}
+
+pub mod runtime_probe {
+    #[deprecated]
+    pub use crate::runtime::probe::http_get as get;
+}
+
+impl Gateway {
+    #[deprecated = "renamed to `PROXIED_PORTS`"]
+    pub const PORTS: [u16; 4] = Self::PROXIED_PORTS;
 }

@@ -130,7 +130,7 @@
 //!   `scale` subresources then apply.
 //! - **Faults**: [`Net`](crate::net::Net) kills, pauses and partitions hosts.
 //!   [`World::start_stale_api_server`](crate::world::World::start_stale_api_server) starts an API server that serves
-//!   stale data, [`World::set_power`](crate::world::World::set_power) powers nodes off, and
+//!   stale data, [`World::set_node_power`](crate::world::World::set_node_power) powers nodes off, and
 //!   [`ApiServer::compact`](crate::kubernetes::api::ApiServer::compact) discards history so that watches must relist.
 //! - **Tracing**: every request, fault and state change is a line of the [`Trace`](crate::trace::Trace).
 //! - **Pods**: StatefulSets, scheduling, volumes, probes and DNS are simulated. An [`Images`](crate::runtime::Images)

@@ -6,8 +6,8 @@ use clap::{Args, Parser, Subcommand};
 use simulator::{
     etcd::Version,
     serve::{
-        ClusterSpec, PlaygroundOptions, ServeError, ServeOptions, playground, run_member,
-        serve_with_hosts,
+        PlaygroundOptions, ServeError, ServeOptions, StandaloneEtcdSpec, playground, run_member,
+        serve_with_hosts_file,
     },
 };
 use tokio::{
@@ -26,16 +26,16 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Run a simulated Kubernetes cluster with the etcd operator and an S3 bucket, to try them with kubectl.
-    Playground(Playground),
+    Playground(PlaygroundArgs),
     /// Run a simulated Kubernetes cluster in real time, for use with kubectl and operators.
-    Serve(Serve),
+    Serve(ServeArgs),
     /// Run one simulated etcd member in real time, configured with etcd's flags and environment variables. Its data is
     /// lost on exit.
-    Etcd(Member),
+    Etcd(EtcdMemberArgs),
 }
 
 #[derive(Args)]
-struct Playground {
+struct PlaygroundArgs {
     /// The address on which the API server listens, without authentication. Port 0 selects a free port.
     #[arg(long, default_value = "127.0.0.1:0", value_name = "ADDRESS")]
     listen: SocketAddr,
@@ -45,7 +45,7 @@ struct Playground {
 }
 
 #[derive(Args)]
-struct Member {
+struct EtcdMemberArgs {
     /// The etcd version to simulate, for example 3.6.16.
     version: Version,
     /// Command-line flags to pass to etcd.
@@ -54,7 +54,7 @@ struct Member {
 }
 
 #[derive(Args)]
-struct Serve {
+struct ServeArgs {
     /// The address on which the API server listens.
     #[arg(long, default_value = "127.0.0.1:6443", value_name = "ADDRESS")]
     listen: SocketAddr,
@@ -69,7 +69,7 @@ struct Serve {
     nodes: u16,
     /// Also run a standalone etcd cluster, given as SIZE or SIZE@VERSION. Can be repeated.
     #[arg(long, value_name = "SIZE[@VERSION]")]
-    etcd: Vec<ClusterSpec>,
+    etcd: Vec<StandaloneEtcdSpec>,
     /// The seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -79,22 +79,22 @@ struct Serve {
 }
 
 fn main() -> ExitCode {
-    operator::manager::broken_pipe::exit_quietly();
+    operator::manager::broken_pipe::exit_on_broken_pipe();
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => return report_failure(format_args!("start a runtime: {error}")),
+        Err(error) => return print_error_and_fail(format_args!("start a runtime: {error}")),
     };
     match Cli::parse().command {
         Command::Playground(flags) => runtime
             .block_on(run_playground(flags))
-            .map_or_else(report_failure, |()| ExitCode::SUCCESS),
+            .map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS),
         Command::Serve(flags) => run_serve(&runtime, flags),
         Command::Etcd(member) => run_etcd(&runtime, member),
     }
 }
 
-async fn run_playground(flags: Playground) -> Result<(), ServeError> {
+async fn run_playground(flags: PlaygroundArgs) -> Result<(), ServeError> {
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
     let mut hangup = signal(SignalKind::hangup()).map_err(ServeError::Signals)?;
@@ -109,7 +109,7 @@ async fn run_playground(flags: Playground) -> Result<(), ServeError> {
     playground(&options, &mut io::stdout(), stop).await
 }
 
-fn run_serve(runtime: &Runtime, flags: Serve) -> ExitCode {
+fn run_serve(runtime: &Runtime, flags: ServeArgs) -> ExitCode {
     let options = ServeOptions {
         listen: flags.listen,
         kubeconfig: flags.kubeconfig,
@@ -118,22 +118,26 @@ fn run_serve(runtime: &Runtime, flags: Serve) -> ExitCode {
         seed: flags.seed,
         verbose: flags.verbose,
     };
-    match runtime.block_on(serve_with_hosts(&options, flags.hosts.as_deref(), &mut io::stdout())) {
+    match runtime.block_on(serve_with_hosts_file(
+        &options,
+        flags.hosts.as_deref(),
+        &mut io::stdout(),
+    )) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => report_failure(failure),
+        Err(failure) => print_error_and_fail(failure),
     }
 }
 
-fn run_etcd(runtime: &Runtime, member: Member) -> ExitCode {
+fn run_etcd(runtime: &Runtime, member: EtcdMemberArgs) -> ExitCode {
     let env = std::env::vars().collect();
     let mut err = io::stderr();
     match runtime.block_on(run_member(member.version, member.flags, env, &mut err)) {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
-        Err(failure) => report_failure(failure),
+        Err(failure) => print_error_and_fail(failure),
     }
 }
 
-fn report_failure(failure: impl Display) -> ExitCode {
+fn print_error_and_fail(failure: impl Display) -> ExitCode {
     eprintln!("failed to {failure}");
     ExitCode::FAILURE
 }

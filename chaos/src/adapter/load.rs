@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Adapter, ClusterChange, template::placeholders};
+use super::{Adapter, ClusterChange, template::placeholder_names};
 use crate::text::{self, ReadTextError};
 
 const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
@@ -92,13 +92,13 @@ fn check_placeholders(
     known: &[&str],
     needed: &[&str],
 ) -> Result<(), String> {
-    if let Some(unknown) = placeholders(text).find(|it| !known.contains(it)) {
+    if let Some(unknown) = placeholder_names(text).find(|it| !known.contains(it)) {
         let known = known.join(", ");
         return Err(format!(
             "{key} uses the unknown placeholder ${{{unknown}}}; available: {known}"
         ));
     }
-    match needed.iter().find(|name| !placeholders(text).any(|it| it == **name)) {
+    match needed.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {
         Some(missing) => Err(format!("{key} must contain the placeholder ${{{missing}}}")),
         None => Ok(()),
     }

@@ -32,7 +32,7 @@ pub struct Adapter {
     pub create: Template,
     #[serde(default)]
     pub change: BTreeMap<ClusterChange, Template>,
-    pub read: ReadExpressions,
+    pub read: ClusterFieldExpressions,
     pub pods: Expression,
     pub service: Option<String>,
     pub secret: Option<String>,
@@ -67,7 +67,7 @@ pub enum ClusterChange {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ReadExpressions {
+pub struct ClusterFieldExpressions {
     pub wanted: Expression,
     pub version: Expression,
     pub ready: Expression,
@@ -104,7 +104,7 @@ impl ClusterChange {
 impl Adapter {
     /// Returns every CEL expression of the adapter, with its key in the adapter file.
     pub fn expressions(&self) -> impl Iterator<Item = (&'static str, &Expression)> {
-        let ReadExpressions {
+        let ClusterFieldExpressions {
             wanted,
             target,
             version,

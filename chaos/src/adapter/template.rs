@@ -11,7 +11,7 @@ impl Template {
     #[must_use]
     pub fn render(&self, values: &[(&str, Value)]) -> Value {
         let mut filled = Value::Object(self.0.clone());
-        fill(&mut filled, values);
+        substitute_placeholders(&mut filled, values);
         filled
     }
 
@@ -20,14 +20,18 @@ impl Template {
     }
 }
 
-pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn placeholder_names(text: &str) -> impl Iterator<Item = &str> {
     text.split("${").skip(1).filter_map(|rest| rest.split('}').next())
 }
 
-fn fill(template: &mut Value, values: &[(&str, Value)]) {
+fn substitute_placeholders(template: &mut Value, values: &[(&str, Value)]) {
     match template {
-        Value::Array(items) => items.iter_mut().for_each(|item| fill(item, values)),
-        Value::Object(fields) => fields.values_mut().for_each(|field| fill(field, values)),
+        Value::Array(items) => {
+            items.iter_mut().for_each(|item| substitute_placeholders(item, values))
+        }
+        Value::Object(fields) => {
+            fields.values_mut().for_each(|field| substitute_placeholders(field, values))
+        }
         Value::String(text) => *template = fill_string(text, values),
         _ => {}
     }

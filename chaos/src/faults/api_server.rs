@@ -9,7 +9,7 @@ use std::{
 };
 
 use simulator::{
-    kubernetes::api::Outage,
+    kubernetes::api::WriteOutage,
     world::{
         InterceptDecision::{self, Late, LoseAnswer},
         OutgoingCall,
@@ -22,12 +22,12 @@ use super::{
 };
 use crate::{
     targeting::DamageKind,
-    world::{ActiveFault, STALE_READ_SITUATION, WorldResult, reject_call, unsupported_error},
+    world::{ActiveFault, STALE_READ_COVERAGE_KEY, WorldResult, reject_call, unsupported_error},
 };
 
 const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
-const API_SERVER_DEFAULTS: FaultDefinition =
+const API_SERVER_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::ApiServer, ..DEFAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -36,19 +36,21 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("take the API server away for <duration>"),
         cause: "an upgrade of the control plane with a single API server",
         begin: |it| it.world.stop_api_server(it),
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "freeze the API server for <duration>",
         cause: "a control plane that has lost its own etcd quorum, or is out of memory",
         begin: |it| it.world.freeze_api_server(it),
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "slow down the API server for <duration>",
         cause: "an overloaded control plane: every response takes 2 s longer",
-        begin: |it| ready_future(inject_rule(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY)))),
-        ..API_SERVER_DEFAULTS
+        begin: |it| {
+            ready_future(intercept_calls_during_fault(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY))))
+        },
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "slow down the API server by <delay> for <duration>",
@@ -56,28 +58,28 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
-            ready_future(inject_rule(it, move |_, _| Some(Late(delay))))
+            ready_future(intercept_calls_during_fault(it, move |_, _| Some(Late(delay))))
         },
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server reject writes for <duration>",
         older_words: Some("let the API server refuse writes for <duration>"),
         cause: "Kubernetes' own etcd is out of space: all writes of the operator and of simulated \
              controllers are rejected",
-        begin: |it| ready_future(reject_writes(it, Outage::Storage)),
-        ..API_SERVER_DEFAULTS
+        begin: |it| ready_future(reject_writes(it, WriteOutage::Storage)),
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server reject some writes for <duration>",
         older_words: Some("let the API server refuse some writes for <duration>"),
         cause: "one of two API servers cannot write: every second write of the operator is rejected",
         begin: |it| {
-            ready_future(inject_rule(it, |call, odd| {
-                (odd && call.writes).then(|| outage_response(Outage::Storage))
+            ready_future(intercept_calls_during_fault(it, |call, odd| {
+                (odd && call.writes).then(|| outage_response(WriteOutage::Storage))
             }))
         },
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     // Lease writes still succeed, so the operator stays the leader and keeps retrying.
     FaultDefinition {
@@ -85,31 +87,31 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("let a webhook refuse writes for <duration>"),
         cause: "an admission webhook is down: writes of simulated controllers and of the operator \
              are rejected, except to its Lease",
-        begin: |it| ready_future(reject_writes(it, Outage::Webhook)),
-        ..API_SERVER_DEFAULTS
+        begin: |it| ready_future(reject_writes(it, WriteOutage::Webhook)),
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server return conflicts for <duration>",
         older_words: Some("let the API server see conflicts for <duration>"),
         cause: "another client writes the same objects: every second write of the operator conflicts",
         begin: |it| {
-            ready_future(inject_rule(it, |call, odd| {
+            ready_future(intercept_calls_during_fault(it, |call, odd| {
                 let message = "the object has been modified";
                 (odd && call.writes).then(|| reject_call(409, "Conflict", message))
             }))
         },
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server throttle for <duration>",
         cause: "API Priority and Fairness under load: every second request of the operator is \
              throttled",
         begin: |it| {
-            ready_future(inject_rule(it, |_, odd| {
+            ready_future(intercept_calls_during_fault(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
             }))
         },
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "drop API server responses for <duration>",
@@ -117,9 +119,11 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "a load balancer drops connections: every second write succeeds, but its response \
              is lost",
         begin: |it| {
-            ready_future(inject_rule(it, |call, odd| (odd && call.writes).then_some(LoseAnswer)))
+            ready_future(intercept_calls_during_fault(it, |call, odd| {
+                (odd && call.writes).then_some(LoseAnswer)
+            }))
         },
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     // Changes made in the meantime are delivered afterwards, or by a relist.
     FaultDefinition {
@@ -127,16 +131,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("silence the watches for <duration>"),
         cause: "a lagging watch cache: the operator only sees the final state",
         begin: |it| ready_future(silence_watches(it)),
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     // Halfway through, the operator restarts and reads the state from when the fault began. Its writes still go to the
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
         cause: "one of several API servers lags behind: time travel (Sieve, OSDI 2022)",
-        meets: |_| Some(STALE_READ_SITUATION.to_owned()),
+        meets: |_| Some(STALE_READ_COVERAGE_KEY.to_owned()),
         begin: |it| Box::pin(restart_on_stale_api_server(it)),
-        ..API_SERVER_DEFAULTS
+        ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "apply an older CRD for <duration>",
@@ -144,45 +148,45 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         odds: 0.15,
         is_drawn: false,
         damage: Some(DamageKind::Schema),
-        begin: |it| Box::pin(older_crd::inject(it)),
-        ..API_SERVER_DEFAULTS
+        begin: |it| Box::pin(older_crd::install_older_crd(it)),
+        ..API_SERVER_FAULT_DEFAULTS
     },
 ];
 
-fn outage_response(outage: Outage) -> InterceptDecision {
+fn outage_response(outage: WriteOutage) -> InterceptDecision {
     let error = outage.to_api_error();
     reject_call(error.code, error.reason, &error.message)
 }
 
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
-fn reject_writes(it: &ActiveFault, outage: Outage) -> WorldResult {
-    inject_rule(it, move |call, _| {
-        let is_spared = outage == Outage::Webhook && call.name.ends_with(" leases");
+fn reject_writes(it: &ActiveFault, outage: WriteOutage) -> WorldResult {
+    intercept_calls_during_fault(it, move |call, _| {
+        let is_spared = outage == WriteOutage::Webhook && call.name.ends_with(" leases");
         (call.writes && !is_spared).then(|| outage_response(outage))
     })?;
     if let Some(kubernetes) = it.world.kubernetes().cloned() {
-        kubernetes.with_api(|api| api.begin_outage(outage));
-        it.ends_by(move || kubernetes.with_api(|api| api.end_outage(outage)));
+        kubernetes.with_api_server_state(|api| api.begin_outage(outage));
+        it.add_undo(move || kubernetes.with_api_server_state(|api| api.end_outage(outage)));
     }
     Ok(())
 }
 
-fn inject_rule(
+fn intercept_calls_during_fault(
     it: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {
     let interceptor = Arc::clone(it.interceptor()?);
     let trace = it.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
     let number = interceptor.add_rule(rule, trace);
-    it.ends_by(move || interceptor.remove_rule(number));
+    it.add_undo(move || interceptor.remove_rule(number));
     Ok(())
 }
 
 fn silence_watches(it: &ActiveFault) -> WorldResult {
     let interceptor = Arc::clone(it.interceptor()?);
     interceptor.set_watches_paused(true);
-    it.ends_by(move || interceptor.set_watches_paused(false));
+    it.add_undo(move || interceptor.set_watches_paused(false));
     Ok(())
 }
 
@@ -196,14 +200,14 @@ async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
     tokio::spawn(async move {
         tokio::time::sleep(lasts / 2).await;
         if !is_over.load(Relaxed) {
-            reads.redirect_reads(Some(server));
+            reads.redirect_cache_reads(Some(server));
             // Ignore the result: killing a simulated operator always succeeds.
             let _ = world.kill_operator().await;
         }
     });
-    it.ends_by(move || {
+    it.add_undo(move || {
         over.store(true, Relaxed);
-        interceptor.redirect_reads(None);
+        interceptor.redirect_cache_reads(None);
         kill_and_remove_host(&net, host);
     });
     Ok(())

@@ -19,7 +19,7 @@ struct ElectionStorm {
     cluster: String,
 }
 
-pub(super) fn inject(it: &ActiveFault) -> WorldResult {
+pub(super) fn start_election_storm(it: &ActiveFault) -> WorldResult {
     let storm = Arc::new(ElectionStorm {
         world: Arc::clone(&it.world),
         dialer: MemberDialer::new(Arc::clone(&it.world), &it.namespace),
@@ -42,7 +42,7 @@ impl ElectionStorm {
         let adapter = self.world.adapter();
         let found = status::get_cluster(kube.clone(), namespace, cluster, adapter).await;
         let (_, Some(endpoint)) = found.ok()?? else { return None };
-        for (_, address) in pods::list_members(kube, namespace, cluster, adapter).await.ok()? {
+        for (_, address) in pods::list_member_pods(kube, namespace, cluster, adapter).await.ok()? {
             let Some(address) = address else { continue };
             let Ok(mut client) = self.dialer.dial(&endpoint, &address, CLIENT_PORT).await else {
                 continue;

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::world::{ActiveFault, WorldResult};
 
-const INFRASTRUCTURE_DEFAULTS: FaultDefinition =
+const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Around, ..DEFAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -20,28 +20,28 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "keep moving the leader for <duration>",
         cause: "late heartbeats from slow disks or starved CPUs: the leader changes twice a second",
         is_expensive: true,
-        begin: |it| ready_future(election_storm::inject(it)),
-        ..INFRASTRUCTURE_DEFAULTS
+        begin: |it| ready_future(election_storm::start_election_storm(it)),
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let DNS fail for <duration>",
         cause: "cluster DNS is overloaded or being restarted",
         begin: |it| ready_future(fail_dns(it)),
-        ..INFRASTRUCTURE_DEFAULTS
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the image registry for <duration>",
         older_words: Some("take the image registry away for <duration>"),
         cause: "a registry outage or pull rate limit",
         begin: |it| ready_future(disable_registry(it)),
-        ..INFRASTRUCTURE_DEFAULTS
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the backup store for <duration>",
         older_words: Some("take the store of backups away for <duration>"),
         cause: "the backup store restarts, or temporarily rejects all requests",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.away))),
-        ..INFRASTRUCTURE_DEFAULTS
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     // Every snapshot upload or download takes more than a minute.
     FaultDefinition {
@@ -49,15 +49,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("slow down the store of backups for <duration>"),
         cause: "a very large database or a slow link: transferring a snapshot takes more than a minute",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.slow))),
-        ..INFRASTRUCTURE_DEFAULTS
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let GitOps prune untracked objects for <duration>",
         older_words: Some("let a tool prune what is not in git for <duration>"),
         cause: "Argo CD with `prune` and `selfHeal`, which tracks its resources by a label",
         is_expensive: true,
-        begin: |it| ready_future(pruning::inject(it)),
-        ..INFRASTRUCTURE_DEFAULTS
+        begin: |it| ready_future(pruning::start_gitops_pruning(it)),
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
     FaultDefinition {
@@ -65,26 +65,26 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "a batch job, or all clients reconnecting together",
         is_expensive: true,
         is_drawn: false,
-        ..INFRASTRUCTURE_DEFAULTS
+        ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
 ];
 
 fn fail_dns(it: &ActiveFault) -> WorldResult {
-    let names = it.kubernetes()?.names().clone();
+    let names = it.kubernetes()?.resolver().clone();
     names.set_dns_outage(true);
-    it.ends_by(move || names.set_dns_outage(false));
+    it.add_undo(move || names.set_dns_outage(false));
     Ok(())
 }
 
 fn disable_registry(it: &ActiveFault) -> WorldResult {
     let runtime = it.pods()?.runtime.clone();
     runtime.set_registry_down(true);
-    it.ends_by(move || runtime.set_registry_down(false));
+    it.add_undo(move || runtime.set_registry_down(false));
     Ok(())
 }
 
 fn set_flag_during_fault(it: &ActiveFault, flag: &Arc<AtomicBool>) {
     let flag = Arc::clone(flag);
     flag.store(true, Relaxed);
-    it.ends_by(move || flag.store(false, Relaxed));
+    it.add_undo(move || flag.store(false, Relaxed));
 }

@@ -36,9 +36,9 @@ impl FaultInjector {
         Arc::new(Self { world, namespace, open, stale_until, counts })
     }
 
-    fn next_seed(&self, fault: &Fault) -> Seed {
+    fn next_fault_seed(&self, fault: &Fault) -> Seed {
         let mut counts = self.counts.lock();
-        let count = counts.entry(fault.kind()).or_default();
+        let count = counts.entry(fault.kind_name()).or_default();
         *count += 1;
         fault.derive_seed(self.world.seed(), *count)
     }
@@ -58,7 +58,7 @@ impl FaultInjector {
         let (scope, lasts) = ((self.namespace.as_str(), cluster), fault.lasts);
         let mut active = ActiveFault::new(&self.world, scope, victim, lasts.duration(), fault.call);
         active.delay = fault.delay.duration();
-        active.seed = self.next_seed(&fault);
+        active.seed = self.next_fault_seed(&fault);
         let active = Arc::new(active);
         self.open.lock().push((fault, Arc::clone(&active)));
         let result = (fault.definition.begin)(&active).await;

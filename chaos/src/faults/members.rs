@@ -58,8 +58,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "slow down the disk of <member> for <duration>",
         cause: "a noisy neighbour on the disk, or a volume out of burst credit: an fsync takes 1.2 s",
         begin: |it| {
-            let slow_down = |disk: &Disk| disk.set_sync_time(SLOW_FSYNC_DELAY);
-            ready_future(change_disks(it, slow_down, Disk::reset_sync_time))
+            let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
+            ready_future(alter_disks_during_fault(it, slow_down, Disk::reset_fsync_latency))
         },
         ..DEFAULT_DEFINITION
     },
@@ -67,15 +67,21 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "fill the disk of <member> for <duration>",
         cause: "a database that is never compacted, or logs on the same disk",
-        begin: |it| ready_future(change_disks(it, |it| it.set_full(true), |it| it.set_full(false))),
+        begin: |it| {
+            ready_future(alter_disks_during_fault(
+                it,
+                |it| it.set_full(true),
+                |it| it.set_full(false),
+            ))
+        },
         ..DEFAULT_DEFINITION
     },
 ];
 
 /// Calls `change` on each disk of the targeted member. Calls `undo` when the fault ends, even if the pod is gone.
-fn change_disks(it: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
-    let disks = it.pods()?.disks(&it.victim);
+fn alter_disks_during_fault(it: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
+    let disks = it.pods()?.disks_of_pod(&it.victim);
     disks.iter().for_each(change);
-    it.ends_by(move || disks.iter().for_each(undo));
+    it.add_undo(move || disks.iter().for_each(undo));
     Ok(())
 }

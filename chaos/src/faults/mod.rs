@@ -40,7 +40,7 @@ use simulator::determinism::Seed;
 pub use self::{injector::FaultInjector, nodes::node_zones};
 use crate::{
     Observation, Span,
-    targeting::{DamageKind, FaultTarget, FaultTrigger, FaultVictim, Occurrence, OperatorCall},
+    targeting::{DamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOccurrence, OperatorCall},
     world::{ActiveFault, World, WorldResult},
 };
 
@@ -113,12 +113,12 @@ impl FaultDefinition {
     /// Returns the fault's name in reports: `older_words` if set, otherwise `words`, without the placeholders.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.original_syntax().replace("its <nth> <call>", "a call");
+        let name = self.older_or_current_syntax().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
 
-    fn original_syntax(&self) -> &'static str {
+    fn older_or_current_syntax(&self) -> &'static str {
         self.older_words.unwrap_or(self.words)
     }
 
@@ -170,7 +170,7 @@ impl Fault {
 
     /// Returns one fault of every kind, with placeholder parameters.
     #[must_use]
-    pub fn kinds() -> Vec<Self> {
+    pub fn one_of_each_kind() -> Vec<Self> {
         all_definitions().map(Self::from_definition).collect()
     }
 
@@ -187,7 +187,7 @@ impl Fault {
 
     /// Returns the name of this kind of fault, as used in reports.
     #[must_use]
-    pub fn kind(&self) -> String {
+    pub fn kind_name(&self) -> String {
         self.definition.name()
     }
 
@@ -216,7 +216,7 @@ impl Fault {
 
     /// Returns the factor by which the fault multiplies client traffic, if it does.
     #[must_use]
-    pub fn factor(&self) -> Option<u32> {
+    pub fn traffic_factor(&self) -> Option<u32> {
         self.definition.has_placeholder("<factor>").then_some(self.factor)
     }
 
@@ -245,19 +245,19 @@ impl Fault {
 
     /// Returns this fault with a different target. Has no effect if it targets no member.
     #[must_use]
-    pub fn hitting(self, target: FaultTarget) -> Self {
+    pub fn with_target(self, target: FaultTarget) -> Self {
         Self { target: self.target().map_or(self.target, |_| target), ..self }
     }
 
     /// Returns this fault with a different duration. Has no effect on a one-off fault.
     #[must_use]
-    pub fn lasting(self, span: Span) -> Self {
+    pub fn with_duration(self, span: Span) -> Self {
         Self { lasts: self.duration().map_or(self.lasts, |_| span), ..self }
     }
 
     /// Returns a copy that fires on the operator's `nth` `call`. A fault that no call triggers is returned unchanged.
     #[must_use]
-    pub fn at(self, nth: u32, call: OperatorCall) -> Self {
+    pub fn with_trigger_call(self, nth: u32, call: OperatorCall) -> Self {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
@@ -265,14 +265,14 @@ impl Fault {
     /// not fail: a scheduled fault waits, and an immediate fault is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
-        self.target().is_some_and(FaultTarget::accepts_any)
+        self.target().is_some_and(FaultTarget::accepts_any_member)
             || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
     /// Returns the random seed for the `nth` injection of this kind of fault, derived from the run's seed `run`. Time
     /// and other kinds of fault do not affect it, so shrinking a scenario usually keeps the fault's random choices.
     pub fn derive_seed(&self, run: Seed, nth: u64) -> Seed {
-        run.derive("faults").derive(&self.kind()).derive(&nth.to_string())
+        run.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
     }
 
     /// Whether the fault keeps the operator from working normally while it lasts.
@@ -287,14 +287,17 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
-        let words =
-            if f.alternate() { self.definition.original_syntax() } else { self.definition.words };
+        let words = if f.alternate() {
+            self.definition.older_or_current_syntax()
+        } else {
+            self.definition.words
+        };
         let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());
         let text = text.replace("<delay>", &self.delay.to_string());
         let text = text.replace("<factor>", &self.factor.to_string());
-        let text = text.replace("<nth>", &Occurrence(nth).to_string());
+        let text = text.replace("<nth>", &NthOccurrence(nth).to_string());
         f.write_str(&text.replace("<call>", &call.to_string()))
     }
 }

@@ -11,7 +11,7 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use serde_json::json;
-use simulator::kubernetes::kubelet::Power;
+use simulator::kubernetes::kubelet::NodePowerState;
 
 use super::{DEFAULT_DEFINITION, FaultDefinition, FaultLocation, pods::evict_pod, ready_future};
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
-const NODE_DEFAULTS: FaultDefinition =
+const NODE_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Node, ..DEFAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -28,35 +28,35 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "power off the node of <member> for <duration>",
         older_words: Some("switch off the node of <member> for <duration>"),
         cause: "a machine that loses power or is rebooted",
-        begin: |it| it.world.power(it, Power::Off),
-        ..NODE_DEFAULTS
+        begin: |it| it.world.power(it, NodePowerState::Off),
+        ..NODE_FAULT_DEFAULTS
     },
     // The node's containers keep running.
     FaultDefinition {
         words: "stop the kubelet of <member> for <duration>",
         cause: "an upgrade of the kubelet, or one that hangs",
-        begin: |it| it.world.power(it, Power::KubeletDown),
-        ..NODE_DEFAULTS
+        begin: |it| it.world.power(it, NodePowerState::KubeletDown),
+        ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "keep the mounted files of <member> stale for <duration>",
         older_words: Some("leave old files with <member> for <duration>"),
         cause: "a kubelet whose watch of Secrets is stuck",
-        begin: |it| it.world.power(it, Power::OldFiles),
-        ..NODE_DEFAULTS
+        begin: |it| it.world.power(it, NodePowerState::OldFiles),
+        ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "drain the node of <member> for <duration>",
         cause: "maintenance: `kubectl drain`, then `uncordon`",
         begin: |it| Box::pin(drain_node(it)),
-        ..NODE_DEFAULTS
+        ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "cordon the node of <member> for <duration>",
         older_words: Some("close the node of <member> for <duration>"),
         cause: "`kubectl cordon`: a node pool upgrade cordons all nodes long before it drains them",
         begin: |it| Box::pin(cordon_node(it)),
-        ..NODE_DEFAULTS
+        ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "replace the node of <member> after <duration>",
@@ -65,7 +65,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         odds: 0.15,
         destroys_data: true,
         begin: |it| ready_future(replace_node(it)),
-        ..NODE_DEFAULTS
+        ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "remove the node of <member> permanently",
@@ -74,7 +74,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         odds: 0.15,
         destroys_data: true,
         begin: |it| it.world.remove_node(it),
-        ..NODE_DEFAULTS
+        ..NODE_FAULT_DEFAULTS
     },
 ];
 
@@ -92,7 +92,7 @@ pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldO
 async fn drain_node(it: &ActiveFault) -> WorldResult {
     cordon_node(it).await?;
     let (kube, adapter) = (it.world.kube(), it.world.adapter());
-    for (pod, _) in pods::list_members(kube, &it.namespace, &it.cluster, adapter).await? {
+    for (pod, _) in pods::list_member_pods(kube, &it.namespace, &it.cluster, adapter).await? {
         if pod.node == it.victim.node {
             evict_pod(it.world.kube(), &it.namespace, &pod.name).await?;
         }
@@ -118,6 +118,6 @@ async fn set_unschedulable(kube: Client, node: String, cordoned: bool) -> WorldR
 fn replace_node(it: &ActiveFault) -> WorldResult {
     let (kubernetes, node) = (it.kubernetes()?.clone(), it.victim.node.clone());
     kubernetes.remove_node(&node);
-    it.ends_by(move || kubernetes.replace_node(&node));
+    it.add_undo(move || kubernetes.replace_node(&node));
     Ok(())
 }

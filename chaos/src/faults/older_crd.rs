@@ -84,7 +84,7 @@ const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (23, &["status.members.beganAgain"]),
 ];
 
-pub(super) async fn inject(it: &ActiveFault) -> WorldResult {
+pub(super) async fn install_older_crd(it: &ActiveFault) -> WorldResult {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
     it.kubernetes()?;
     if it.world.adapter().is_some() {

@@ -3,23 +3,23 @@
 use std::{sync::Arc, time::Duration};
 
 use simulator::{
-    net::{Death, HostId, Net},
+    net::{HostId, KillMode, Net},
     world::{Interceptor, operator_options},
 };
 
 use super::{
-    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, other_build::OtherBuildInterceptor,
+    DEFAULT_DEFINITION, FaultDefinition, FaultLocation, other_build::OlderOperatorInterceptor,
     ready_future,
 };
 use crate::{
     targeting::CallTiming,
-    world::{ActiveFault, WorldResult, kill_situation_name, unsupported_error},
+    world::{ActiveFault, WorldResult, operator_kill_coverage_key, unsupported_error},
 };
 
 /// How long a killed simulated host stays on the network, so that its peers can see their connections close.
 const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
-const OPERATOR_DEFAULTS: FaultDefinition =
+const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_DEFINITION };
 
 pub(super) static FAULTS: &[FaultDefinition] = &[
@@ -27,49 +27,49 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "kill the operator",
         cause: "a crash, an upgrade, an eviction",
         begin: |it| it.world.kill_operator(),
-        ..OPERATOR_DEFAULTS
+        ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the operator for <duration>",
         cause: "a lost node, or a Deployment scaled to zero",
         begin: |it| it.world.stop_operator(it),
-        ..OPERATOR_DEFAULTS
+        ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "pause the operator for <duration>",
         cause: "a VM live migration, or CPU throttling",
         begin: |it| it.world.pause_operator(it),
-        ..OPERATOR_DEFAULTS
+        ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "run two operators for <duration>",
         cause: "a Lease that expired while its holder was paused, or two installations",
         begin: |it| ready_future(run_second_operator(it, None)),
-        ..OPERATOR_DEFAULTS
+        ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "run a second operator of another version for <duration>",
         older_words: Some("run an operator of another build beside ours for <duration>"),
         cause: "a different operator version runs on a developer's laptop or from a second release",
         odds: 0.05,
-        begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OtherBuildInterceptor)))),
-        ..OPERATOR_DEFAULTS
+        begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OlderOperatorInterceptor)))),
+        ..OPERATOR_FAULT_DEFAULTS
     },
     // The call is never sent.
     FaultDefinition {
         words: "kill the operator before its <nth> <call>",
         cause: "a crash in the middle of a sequence of writes",
-        meets: |call| Some(kill_situation_name(CallTiming::Before, call)),
-        begin: |it| ready_future(schedule_kill(it, CallTiming::Before)),
-        ..OPERATOR_DEFAULTS
+        meets: |call| Some(operator_kill_coverage_key(CallTiming::Before, call)),
+        begin: |it| ready_future(schedule_operator_kill(it, CallTiming::Before)),
+        ..OPERATOR_FAULT_DEFAULTS
     },
     // The call takes effect, but the operator never sees the response.
     FaultDefinition {
         words: "kill the operator after its <nth> <call>",
         cause: "a crash in the middle of a sequence of writes",
-        meets: |call| Some(kill_situation_name(CallTiming::After, call)),
-        begin: |it| ready_future(schedule_kill(it, CallTiming::After)),
-        ..OPERATOR_DEFAULTS
+        meets: |call| Some(operator_kill_coverage_key(CallTiming::After, call)),
+        begin: |it| ready_future(schedule_operator_kill(it, CallTiming::After)),
+        ..OPERATOR_FAULT_DEFAULTS
     },
 ];
 
@@ -78,15 +78,15 @@ fn run_second_operator(it: &ActiveFault, rewriter: Option<Arc<dyn Interceptor>>)
         return program.run_beside(it, rewriter.is_some());
     }
     let kubernetes = it.kubernetes()?;
-    let other = kubernetes.start_operator_on(operator_options(), rewriter);
+    let other = kubernetes.start_intercepted_operator(operator_options(), rewriter);
     let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let net = Arc::clone(kubernetes.net());
-    it.ends_by(move || kill_and_remove_host(&net, other.host()));
+    it.add_undo(move || kill_and_remove_host(&net, other.host()));
     Ok(())
 }
 
 pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
-    net.kill(host, Death::Process);
+    net.kill(host, KillMode::Process);
     let net = Arc::clone(net);
     tokio::spawn(async move {
         tokio::time::sleep(HOST_REMOVAL_DELAY).await;
@@ -94,9 +94,9 @@ pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     });
 }
 
-fn schedule_kill(it: &ActiveFault, timing: CallTiming) -> WorldResult {
+fn schedule_operator_kill(it: &ActiveFault, timing: CallTiming) -> WorldResult {
     let (interceptor, (nth, call)) = (Arc::clone(it.interceptor()?), it.call);
-    interceptor.kill_at(timing, nth, call);
-    it.ends_by(move || interceptor.cancel_kills());
+    interceptor.schedule_operator_kill(timing, nth, call);
+    it.add_undo(move || interceptor.cancel_operator_kills());
     Ok(())
 }

@@ -12,49 +12,49 @@ use simulator::world::{
 };
 
 const GRACE_PERIOD_POINTER: &str = "/spec/template/spec/terminationGracePeriodSeconds";
-const STATEFUL_SET_HASH_POINTER: &str =
+const TEMPLATE_HASH_JSON_POINTER: &str =
     "/spec/template/metadata/annotations/etcd.etcd.io~1template-hash";
 const POD_HASH_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
 const TEMPLATE_VERSION_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
 
-pub(super) struct OtherBuildInterceptor;
+pub(super) struct OlderOperatorInterceptor;
 
 #[derive(Clone, Copy)]
-enum ObjectAccess {
+enum RewriteDirection {
     Written,
     Read,
 }
 
-impl Interceptor for OtherBuildInterceptor {
+impl Interceptor for OlderOperatorInterceptor {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
         InterceptDecision::Pass
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let deletes = call.name.starts_with("DELETE ");
-        rewrite_body(call, ObjectAccess::Written, body).filter(|_| !deletes)
+        rewrite_body(call, RewriteDirection::Written, body).filter(|_| !deletes)
     }
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        rewrite_body(call, ObjectAccess::Read, body)
+        rewrite_body(call, RewriteDirection::Read, body)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let call = call.clone();
-        needs_rewrite(&call).then(|| -> WatchRewriter {
-            Box::new(move |line| rewrite_body(&call, ObjectAccess::Read, line).map(Vec::from))
+        is_pod_or_stateful_set_call(&call).then(|| -> WatchRewriter {
+            Box::new(move |line| rewrite_body(&call, RewriteDirection::Read, line).map(Vec::from))
         })
     }
 }
 
 /// Whether `call` is a request for StatefulSets or pods, the only objects that differ between operator versions.
-fn needs_rewrite(call: &OutgoingCall) -> bool {
+fn is_pod_or_stateful_set_call(call: &OutgoingCall) -> bool {
     let resource = call.name.split(' ').next_back();
     call.to == CallDestination::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))
 }
 
-fn rewrite_body(call: &OutgoingCall, direction: ObjectAccess, body: &[u8]) -> Option<Bytes> {
-    if !needs_rewrite(call) {
+fn rewrite_body(call: &OutgoingCall, direction: RewriteDirection, body: &[u8]) -> Option<Bytes> {
+    if !is_pod_or_stateful_set_call(call) {
         return None;
     }
     let mut json: Value = serde_json::from_slice(body).ok()?;
@@ -70,15 +70,15 @@ fn rewrite_body(call: &OutgoingCall, direction: ObjectAccess, body: &[u8]) -> Op
 }
 
 /// Disguises a written pod or StatefulSet as the work of an older operator. Removes the disguise on a read.
-fn rewrite_object(object: &mut Value, direction: ObjectAccess) {
+fn rewrite_object(object: &mut Value, direction: RewriteDirection) {
     let step = match direction {
-        ObjectAccess::Written => 1,
-        ObjectAccess::Read => -1,
+        RewriteDirection::Written => 1,
+        RewriteDirection::Read => -1,
     };
     if let Some(grace) = object.pointer_mut(GRACE_PERIOD_POINTER) {
         *grace = json!(grace.as_i64().unwrap_or_default() + step);
     }
-    for place in [STATEFUL_SET_HASH_POINTER, POD_HASH_POINTER] {
+    for place in [TEMPLATE_HASH_JSON_POINTER, POD_HASH_POINTER] {
         if let Some(hash) = object.pointer_mut(place) {
             let known = hash.as_str().unwrap_or_default();
             *hash = json!(known.chars().rev().collect::<String>());
@@ -117,18 +117,18 @@ mod tests {
     #[test]
     fn the_other_build_writes_different_pods_and_reads_them_back_unchanged() {
         let (desired, patch) = (stateful_set(30, "1a2b", "4"), api_call("PATCH statefulsets"));
-        let sent = OtherBuildInterceptor.request(&patch, &Bytes::from(desired.to_string()));
+        let sent = OlderOperatorInterceptor.request(&patch, &Bytes::from(desired.to_string()));
         let sent = sent.expect("another body");
         let stored: Value = serde_json::from_slice(&sent).expect("JSON");
         assert_eq!(stored, stateful_set(31, "b2a1", "3"));
-        let read = OtherBuildInterceptor.answer(&patch, &sent).expect("another body");
+        let read = OlderOperatorInterceptor.answer(&patch, &sent).expect("another body");
         assert_eq!(serde_json::from_slice::<Value>(&read).expect("JSON"), desired);
-        assert_eq!(OtherBuildInterceptor.request(&api_call("PATCH services"), &sent), None);
+        assert_eq!(OlderOperatorInterceptor.request(&api_call("PATCH services"), &sent), None);
     }
 
     #[test]
     fn the_other_build_sees_our_writes_as_newer() {
-        let retell = OtherBuildInterceptor.retell(&api_call("WATCH statefulsets")).expect("one");
+        let retell = OlderOperatorInterceptor.retell(&api_call("WATCH statefulsets")).expect("one");
         let line = json!({"type": "ADDED", "object": stateful_set(30, "1a2b", "4")}).to_string();
         let json: Value =
             serde_json::from_slice(&retell(line.as_bytes()).expect("a line")).expect("JSON");

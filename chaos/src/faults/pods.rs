@@ -84,7 +84,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "corrupt the data of <member>",
         cause: "a disk that acknowledges writes it did not persist, or a torn write",
         destroys_data: true,
-        begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt)),
+        begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt_wal)),
         ..DEFAULT_DEFINITION
     },
     // Corrupts data that no client reads, while the process keeps running. By default, etcd's corruption check runs
@@ -114,7 +114,7 @@ async fn delete_pod(it: &ActiveFault) -> WorldResult {
 }
 
 async fn delete_claims(it: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
-    claims::delete_for_pod(it.world.kube(), &it.namespace, &it.victim.pod).await
+    claims::delete_pod_claims(it.world.kube(), &it.namespace, &it.victim.pod).await
 }
 
 async fn force_delete_claims(it: &ActiveFault) -> WorldResult {
@@ -140,12 +140,12 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
 }
 
 async fn damage_disks_and_kill(it: &ActiveFault, how: fn(&Disk)) -> WorldResult {
-    it.pods()?.disks(&it.victim).iter().for_each(how);
+    it.pods()?.disks_of_pod(&it.victim).iter().for_each(how);
     it.world.kill(it).await
 }
 
 fn flip_database_bit(it: &ActiveFault) -> WorldResult {
-    let is_done = it.pods()?.runtime.damage_database(NAMESPACE, &it.victim.pod);
+    let is_done = it.pods()?.runtime.corrupt_database(NAMESPACE, &it.victim.pod);
     let why = "the pod has no running member whose database could be corrupted";
     is_done.then_some(()).ok_or_else(|| WorldOperationError::Etcd(why.to_owned()))
 }

@@ -25,20 +25,20 @@ const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
 ];
 
 /// Keeps deleting the cluster's objects that Argo CD with `selfHeal` would prune, until the fault ends.
-pub(super) fn inject(it: &ActiveFault) -> WorldResult {
+pub(super) fn start_gitops_pruning(it: &ActiveFault) -> WorldResult {
     let (kube, namespace, cluster) = (it.world.kube(), it.namespace.clone(), it.cluster.clone());
     repeat_during_fault(it, move || {
         let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
         async move {
             for kind in PRUNABLE_KINDS {
                 // Ignore errors: the next round retries.
-                let _ = prune(&kube, &namespace, &cluster, kind).await;
+                let _ = prune_objects_of_kind(&kube, &namespace, &cluster, kind).await;
             }
         }
     })
 }
 
-async fn prune(
+async fn prune_objects_of_kind(
     kube: &kube::Client,
     namespace: &str,
     cluster: &str,

@@ -22,7 +22,7 @@ where
 {
     let over = Arc::new(AtomicBool::new(false));
     let is_over = Arc::clone(&over);
-    it.ends_by(move || over.store(true, Relaxed));
+    it.add_undo(move || over.store(true, Relaxed));
     it.world.spawn(Box::pin(async move {
         while !is_over.load(Relaxed) {
             once().await;

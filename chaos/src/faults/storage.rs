@@ -11,7 +11,7 @@ use crate::{
     world::{ActiveFault, SimPods, StoreObject, World, WorldOperationError, WorldResult},
 };
 
-const STORE_OBJECT_DEFAULTS: FaultDefinition = FaultDefinition {
+const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
     place: FaultLocation::Around,
     is_drawn: false,
     damage: Some(DamageKind::StoreObject),
@@ -36,15 +36,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         older_words: Some("lose an object in the store of backups"),
         cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is \
              lost permanently",
-        begin: |it| ready_future(remove_object(it).map(drop)),
-        ..STORE_OBJECT_DEFAULTS
+        begin: |it| ready_future(remove_random_backup_object(it).map(drop)),
+        ..BACKUP_OBJECT_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "delay an object in the backup store for <duration>",
         older_words: Some("delay an object in the store of backups for <duration>"),
         cause: "unordered bucket replication: one object is missing, and appears later",
-        begin: |it| ready_future(delay_object(it)),
-        ..STORE_OBJECT_DEFAULTS
+        begin: |it| ready_future(hide_backup_object_temporarily(it)),
+        ..BACKUP_OBJECT_FAULT_DEFAULTS
     },
 ];
 
@@ -52,13 +52,14 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 /// majority of the voters, not counting the victim, must still have every committed entry.
 fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
-    let Some(voters) = observed.newest_member_list().map(|(_, list)| list.voters()) else {
+    let Some(voters) = observed.newest_member_list().map(|(_, list)| list.voter_ids()) else {
         return false;
     };
     let mut copies = Vec::new();
     for member in FaultTarget::All.ranked_victims(observed, 0) {
-        for disk in pods.disks(&member) {
-            let of_voters = disk.contents().into_iter().filter(|it| voters.contains(&it.member));
+        for disk in pods.disks_of_pod(&member) {
+            let of_voters =
+                disk.data_dir_summaries().into_iter().filter(|it| voters.contains(&it.member));
             copies
                 .extend(of_voters.map(|it| (member.pod == victim.pod, disk.clone(), it.committed)));
         }
@@ -79,15 +80,17 @@ async fn roll_back_volume(it: &ActiveFault) -> WorldResult {
     Ok(())
 }
 
-fn delay_object(it: &ActiveFault) -> WorldResult {
-    if let Some(object) = remove_object(it)? {
-        it.ends_by(move || object.put_back());
+fn hide_backup_object_temporarily(it: &ActiveFault) -> WorldResult {
+    if let Some(object) = remove_random_backup_object(it)? {
+        it.add_undo(move || object.restore_if_absent());
     }
     Ok(())
 }
 
-fn remove_object(it: &ActiveFault) -> Result<Option<StoreObject>, WorldOperationError> {
-    let chosen = choose_object(it.pods()?, &mut it.seed.stream("object"));
+fn remove_random_backup_object(
+    it: &ActiveFault,
+) -> Result<Option<StoreObject>, WorldOperationError> {
+    let chosen = choose_backup_object(it.pods()?, &mut it.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
         it.kubernetes()?.trace().record("fault", format!("the store lacks {}", object.key));
@@ -97,7 +100,7 @@ fn remove_object(it: &ActiveFault) -> Result<Option<StoreObject>, WorldOperation
 
 /// Picks a random file in the backup store. The file type is picked first, or the many log files would crowd out the
 /// snapshots. 30% of the time the newest file of that type is taken, because restores read that file first.
-fn choose_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
+fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     let objects = pods.store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();
     for object in &objects {

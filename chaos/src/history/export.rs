@@ -30,7 +30,7 @@ impl HistoryHeader {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum ImportError {
+pub enum HistoryImportError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("line {0} is neither a header nor an operation: {1}")]
@@ -63,19 +63,20 @@ pub fn write_history(
 /// When the input cannot be read or is not in the current format.
 pub fn read_histories(
     from: impl BufRead,
-) -> Result<Vec<(HistoryHeader, Vec<Operation>)>, ImportError> {
+) -> Result<Vec<(HistoryHeader, Vec<Operation>)>, HistoryImportError> {
     let mut histories: Vec<(HistoryHeader, Vec<Operation>)> = Vec::new();
     for (number, line) in (1..).zip(from.lines()) {
-        let malformed = |error| ImportError::Malformed(number, error);
+        let malformed = |error| HistoryImportError::Malformed(number, error);
         let line: Value = serde_json::from_str(&line?).map_err(malformed)?;
         if line.get("format").is_some() {
             let header = HistoryHeader::deserialize(line).map_err(malformed)?;
             if header.format != FORMAT_VERSION {
-                return Err(ImportError::Format(header.format));
+                return Err(HistoryImportError::Format(header.format));
             }
             histories.push((header, Vec::new()));
         } else {
-            let (_, operations) = histories.last_mut().ok_or(ImportError::NoHeader(number))?;
+            let (_, operations) =
+                histories.last_mut().ok_or(HistoryImportError::NoHeader(number))?;
             operations.push(Operation::deserialize(line).map_err(malformed)?);
         }
     }
@@ -98,11 +99,12 @@ mod tests {
 
     #[test]
     fn a_history_is_written_in_the_documented_format_and_read_back() {
-        let reads = vec![read("a", (6, 7), 2, Some(("x", 2)))];
-        let mut history = history(vec![put("a", "x", (0, 1), None)], reads);
+        let reads = vec![recorded_read("a", (6, 7), 2, Some(("x", 2)))];
+        let mut history =
+            history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 1), None)], reads);
         let compare_failed = Response::CompareFailed { revision: 2, found: None };
         history.shared = vec![
-            shared_operation((2, 3), cas(Some("y"), "z"), compare_failed),
+            shared_operation((2, 3), compare_and_swap_request(Some("y"), "z"), compare_failed),
             shared_operation((4, 5), Request::Revoke { lease: 9 }, Response::LeaseNotFound),
         ];
         let (mut written, header) = (Vec::new(), HistoryHeader::new("walk", 7, 0));
@@ -118,10 +120,13 @@ mod tests {
     #[test]
     fn input_in_another_format_is_rejected() {
         let error = |text: &str| read_histories(text.as_bytes()).unwrap_err();
-        assert!(matches!(error(&EXAMPLE_EXPORT.replace(":1,", ":2,")), ImportError::Format(2)));
+        assert!(matches!(
+            error(&EXAMPLE_EXPORT.replace(":1,", ":2,")),
+            HistoryImportError::Format(2)
+        ));
         let unknown_request = EXAMPLE_EXPORT.replace("revoke", "x");
-        assert!(matches!(error(&unknown_request), ImportError::Malformed(4, _)));
+        assert!(matches!(error(&unknown_request), HistoryImportError::Malformed(4, _)));
         let (_, without_header) = EXAMPLE_EXPORT.split_once('\n').unwrap();
-        assert!(matches!(error(without_header), ImportError::NoHeader(1)));
+        assert!(matches!(error(without_header), HistoryImportError::NoHeader(1)));
     }
 }

@@ -15,7 +15,7 @@ const RULE_NAME: &str = "no acknowledged write is lost";
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut written: BTreeMap<&str, BTreeMap<i64, &str>> = BTreeMap::new();
-    for (put, revision) in history.acknowledged() {
+    for (put, revision) in history.acknowledged_puts() {
         written.entry(&put.key).or_default().insert(revision, &put.value);
     }
     let mut violations = Vec::new();
@@ -44,21 +44,28 @@ mod tests {
 
     #[test]
     fn a_key_that_vanished_is_a_violation() {
-        let lost = history(vec![put("a", "x", (0, 5), Some(4))], vec![read("a", (6, 10), 9, None)]);
+        let lost = history_from_puts_and_reads(
+            vec![recorded_put("a", "x", (0, 5), Some(4))],
+            vec![recorded_read("a", (6, 10), 9, None)],
+        );
         assert!(check(&lost)[0].evidence.contains("returned nothing"), "{:?}", check(&lost));
     }
 
     #[test]
     fn an_older_value_is_a_violation() {
-        let puts = vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (5, 6), Some(6))];
-        let lost = history(puts, vec![read("a", (7, 10), 9, Some(("x", 4)))]);
+        let puts =
+            vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (5, 6), Some(6))];
+        let lost =
+            history_from_puts_and_reads(puts, vec![recorded_read("a", (7, 10), 9, Some(("x", 4)))]);
         assert_eq!(check(&lost).len(), 1);
     }
 
     #[test]
     fn a_read_of_an_earlier_revision_need_not_see_a_later_write() {
-        let puts = vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (5, 11), Some(6))];
-        let fine = history(puts, vec![read("a", (7, 10), 5, Some(("x", 4)))]);
+        let puts =
+            vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (5, 11), Some(6))];
+        let fine =
+            history_from_puts_and_reads(puts, vec![recorded_read("a", (7, 10), 5, Some(("x", 4)))]);
         assert_eq!(check(&fine), []);
     }
 }

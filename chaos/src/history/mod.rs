@@ -109,7 +109,7 @@ impl HistorySummary {
 
 impl History {
     /// Returns the acknowledged writes to the single-writer keys, with their revisions.
-    pub fn acknowledged(&self) -> impl Iterator<Item = (&RecordedPut, i64)> {
+    pub fn acknowledged_puts(&self) -> impl Iterator<Item = (&RecordedPut, i64)> {
         self.puts.iter().filter_map(|put| put.acknowledged.map(|revision| (put, revision)))
     }
 
@@ -123,7 +123,7 @@ impl History {
 
     #[must_use]
     pub fn highest_revision(&self) -> i64 {
-        let puts = self.acknowledged().map(|(_, revision)| revision);
+        let puts = self.acknowledged_puts().map(|(_, revision)| revision);
         let reads = self.reads.iter().map(|read| read.revision);
         let shared = self.shared.iter().filter_map(|it| it.response.revision());
         puts.chain(reads).chain(shared).max().unwrap_or(0).max(self.after)
@@ -133,7 +133,7 @@ impl History {
     #[must_use]
     pub fn summary(&self, end: Duration) -> HistorySummary {
         let mut acknowledged: Vec<Duration> =
-            self.acknowledged().map(|(put, _)| put.ended).collect();
+            self.acknowledged_puts().map(|(put, _)| put.ended).collect();
         acknowledged.sort_unstable();
         let count = acknowledged.len();
         let until = acknowledged.iter().skip(1).copied().chain([end]);
@@ -156,7 +156,7 @@ impl History {
     #[must_use]
     pub fn longest_stall(&self, from: Duration, to: Duration) -> Duration {
         let within = |at: &Duration| (from..=to).contains(at);
-        let ended = self.acknowledged().map(|(put, _)| put.ended);
+        let ended = self.acknowledged_puts().map(|(put, _)| put.ended);
         let mut times: Vec<Duration> = ended.filter(within).collect();
         times.extend([from, to]);
         times.sort_unstable();
@@ -165,15 +165,15 @@ impl History {
     }
 
     /// Runs every check on the history. A check that reaches no decision is reported as a violation;
-    /// [`History::verify`] reports it separately.
+    /// [`History::check_with_budget`] reports it separately.
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
-        self.verify(SearchBudget::default()).into_violations()
+        self.check_with_budget(SearchBudget::default()).into_violations()
     }
 
     /// Runs every check on the history, with this budget for the linearizability search.
     #[must_use]
-    pub fn verify(&self, budget: SearchBudget) -> CheckResults {
+    pub fn check_with_budget(&self, budget: SearchBudget) -> CheckResults {
         let searched = linearizable::verify(&self.operations(), budget);
         let mut violations = value_origin::check(self);
         violations.extend(real_time::check(self));
@@ -190,7 +190,7 @@ pub(crate) mod example {
 
     use super::*;
 
-    pub(crate) fn put(
+    pub(crate) fn recorded_put(
         key: &str,
         value: &str,
         times: (u64, u64),
@@ -200,7 +200,7 @@ pub(crate) mod example {
         RecordedPut { key: key.to_owned(), value: value.to_owned(), began, ended, acknowledged }
     }
 
-    pub(crate) fn read(
+    pub(crate) fn recorded_read(
         key: &str,
         times: (u64, u64),
         revision: i64,
@@ -220,11 +220,14 @@ pub(crate) mod example {
         Operation { key: "s".to_owned(), began, ended, request, response }
     }
 
-    pub(crate) fn cas(expected: Option<&str>, value: &str) -> Request {
+    pub(crate) fn compare_and_swap_request(expected: Option<&str>, value: &str) -> Request {
         Request::CompareAndSwap { expected: expected.map(str::to_owned), value: value.to_owned() }
     }
 
-    pub(crate) fn history(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> History {
+    pub(crate) fn history_from_puts_and_reads(
+        puts: Vec<RecordedPut>,
+        reads: Vec<RecordedRead>,
+    ) -> History {
         History { puts, reads, ..History::default() }
     }
 }
@@ -236,11 +239,11 @@ mod tests {
     #[test]
     fn stall_is_measured_only_within_the_given_interval() {
         let puts = vec![
-            put("a", "1", (0, 10), Some(2)),
-            put("a", "2", (20, 500), Some(3)),
-            put("a", "3", (510, 600), None),
+            recorded_put("a", "1", (0, 10), Some(2)),
+            recorded_put("a", "2", (20, 500), Some(3)),
+            recorded_put("a", "3", (510, 600), None),
         ];
-        let history = history(puts, vec![]);
+        let history = history_from_puts_and_reads(puts, vec![]);
         let stall = |from, to| {
             let (from, to) = (Duration::from_millis(from), Duration::from_millis(to));
             history.longest_stall(from, to).as_millis()
@@ -252,22 +255,29 @@ mod tests {
 
     #[test]
     fn the_longest_stall_counts_up_to_the_end_of_traffic() {
-        let puts = vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 60), Some(3))];
-        let history = history(puts, vec![]);
+        let puts = vec![
+            recorded_put("a", "1", (0, 10), Some(2)),
+            recorded_put("a", "2", (20, 60), Some(3)),
+        ];
+        let history = history_from_puts_and_reads(puts, vec![]);
         assert_eq!(history.summary(Duration::from_millis(80)).longest_stall_ms, 50);
         assert_eq!(history.summary(Duration::from_millis(500)).longest_stall_ms, 440);
     }
 
     #[test]
     fn without_an_acknowledged_write_the_whole_traffic_is_a_stall() {
-        let puts = vec![put("a", "1", (100, 110), None)];
-        let history = History { began: Duration::from_millis(100), ..history(puts, vec![]) };
+        let puts = vec![recorded_put("a", "1", (100, 110), None)];
+        let history = History {
+            began: Duration::from_millis(100),
+            ..history_from_puts_and_reads(puts, vec![])
+        };
         assert_eq!(history.summary(Duration::from_millis(900)).longest_stall_ms, 800);
     }
 
     #[test]
     fn write_without_a_response_is_counted_as_unknown() {
-        let history = history(vec![put("a", "1", (0, 10), None)], vec![]);
+        let history =
+            history_from_puts_and_reads(vec![recorded_put("a", "1", (0, 10), None)], vec![]);
         let summary = history.summary(Duration::from_millis(20));
         assert_eq!((summary.acknowledged, summary.unknown), (0, 1));
     }

@@ -59,22 +59,23 @@ pub async fn read_back(
     let mut connection = Connection::new(u32::MAX);
     let mut result = ReadBackReport::default();
     let mut current: BTreeMap<&str, ReadOutcome> = BTreeMap::new();
-    let all: Vec<(&RecordedPut, i64)> = history.acknowledged().collect();
+    let all: Vec<(&RecordedPut, i64)> = history.acknowledged_puts().collect();
     for writes in all.chunks(READ_BATCH_SIZE) {
         if are_writes_readable(&mut connection, connector, writes).await {
             result.found += writes.len() as u64;
             continue;
         }
         for &(put, revision) in writes {
-            let then = read_at(&mut connection, connector, put, revision).await?;
+            let then = read_at_revision(&mut connection, connector, put, revision).await?;
             let is_compacted = matches!(then, ReadOutcome::Compacted);
             if is_compacted && !current.contains_key(put.key.as_str()) {
-                let now = read_at(&mut connection, connector, put, CURRENT_REVISION).await?;
+                let now =
+                    read_at_revision(&mut connection, connector, put, CURRENT_REVISION).await?;
                 current.insert(&put.key, now);
             }
             let answer = current.get(put.key.as_str()).filter(|_| is_compacted).unwrap_or(&then);
             match answer.key_value() {
-                Some(pair) if is_compacted && has_put_or_newer(pair, put, revision) => {
+                Some(pair) if is_compacted && reflects_put_or_later_write(pair, put, revision) => {
                     result.compacted += 1;
                 }
                 Some(pair) if !is_compacted && pair.value() == put.value.as_bytes() => {
@@ -87,7 +88,7 @@ pub async fn read_back(
     Ok(result)
 }
 
-fn has_put_or_newer(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
+fn reflects_put_or_later_write(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
     pair.mod_revision() > revision
         || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
 }
@@ -138,7 +139,7 @@ impl ReadOutcome {
     }
 }
 
-async fn read_at(
+async fn read_at_revision(
     connection: &mut Connection,
     connector: &dyn Connector,
     put: &RecordedPut,

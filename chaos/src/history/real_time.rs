@@ -75,8 +75,10 @@ mod tests {
 
     #[test]
     fn a_read_behind_an_earlier_write_is_a_violation() {
-        let stale =
-            history(vec![put("a", "x", (0, 5), Some(4))], vec![read("b", (6, 10), 3, None)]);
+        let stale = history_from_puts_and_reads(
+            vec![recorded_put("a", "x", (0, 5), Some(4))],
+            vec![recorded_read("b", (6, 10), 3, None)],
+        );
         let found = check(&stale);
         assert_eq!(found.len(), 1);
         assert!(found[0].evidence.contains("a read of b got revision 3"), "{found:?}");
@@ -84,15 +86,17 @@ mod tests {
 
     #[test]
     fn two_writes_never_share_a_revision() {
-        let puts = vec![put("a", "x", (0, 5), Some(4)), put("a", "y", (6, 9), Some(4))];
-        assert_eq!(check(&history(puts, vec![])).len(), 1);
+        let puts =
+            vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (6, 9), Some(4))];
+        assert_eq!(check(&history_from_puts_and_reads(puts, vec![])).len(), 1);
     }
 
     #[test]
     fn a_delete_needs_a_new_revision_only_if_it_found_the_key() {
         let violations = |found: Option<&str>| {
             let response = Response::Ok { revision: 4, found: found.map(str::to_owned) };
-            let mut history = history(vec![put("a", "x", (0, 5), Some(4))], vec![]);
+            let mut history =
+                history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 5), Some(4))], vec![]);
             history.shared.push(shared_operation((6, 9), Request::Delete, response));
             check(&history).len()
         };
@@ -101,8 +105,10 @@ mod tests {
 
     #[test]
     fn operations_that_overlap_may_come_in_either_order() {
-        let reads = vec![read("b", (6, 10), 3, None), read("b", (11, 12), 4, None)];
-        let fine = history(vec![put("a", "x", (0, 8), Some(4))], reads);
+        let reads =
+            vec![recorded_read("b", (6, 10), 3, None), recorded_read("b", (11, 12), 4, None)];
+        let fine =
+            history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 8), Some(4))], reads);
         assert_eq!(check(&fine), []);
     }
 }

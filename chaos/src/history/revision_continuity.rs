@@ -34,9 +34,11 @@ mod tests {
 
     #[test]
     fn a_smaller_revision_than_before_is_a_violation() {
-        let puts = || vec![put("a", "x", (0, 5), Some(40))];
-        let after =
-            |after| History { after, ..history(puts(), vec![read("a", (6, 10), 41, None)]) };
+        let puts = || vec![recorded_put("a", "x", (0, 5), Some(40))];
+        let after = |after| History {
+            after,
+            ..history_from_puts_and_reads(puts(), vec![recorded_read("a", (6, 10), 41, None)])
+        };
         assert_eq!(check(&after(0)), []);
         assert_eq!(check(&after(40)), []);
         let back = check(&after(41));

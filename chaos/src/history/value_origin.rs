@@ -44,36 +44,42 @@ mod tests {
     use crate::history::RecordedRead;
 
     fn assert_violation(puts: Vec<RecordedPut>, read: RecordedRead, why: &str) {
-        let found = check(&history(puts, vec![read]));
+        let found = check(&history_from_puts_and_reads(puts, vec![read]));
         assert!(found.iter().any(|it| it.evidence.contains(why)), "{found:?}");
     }
 
     #[test]
     fn unwritten_value_is_a_violation() {
-        assert_violation(vec![], read("a", (0, 10), 5, Some(("x", 4))), "no client wrote");
+        assert_violation(vec![], recorded_read("a", (0, 10), 5, Some(("x", 4))), "no client wrote");
     }
 
     #[test]
     fn a_value_under_another_key_is_a_violation() {
-        let puts = vec![put("b", "x", (0, 5), Some(4))];
-        assert_violation(puts, read("a", (6, 10), 5, Some(("x", 4))), "written to b");
+        let puts = vec![recorded_put("b", "x", (0, 5), Some(4))];
+        assert_violation(puts, recorded_read("a", (6, 10), 5, Some(("x", 4))), "written to b");
     }
 
     #[test]
     fn a_value_from_the_future_is_a_violation() {
-        let puts = vec![put("a", "x", (20, 25), Some(4))];
-        assert_violation(puts, read("a", (6, 10), 5, Some(("x", 4))), "written later");
+        let puts = vec![recorded_put("a", "x", (20, 25), Some(4))];
+        assert_violation(puts, recorded_read("a", (6, 10), 5, Some(("x", 4))), "written later");
     }
 
     #[test]
     fn a_write_that_moved_to_another_revision_is_a_violation() {
-        let puts = vec![put("a", "x", (0, 5), Some(4))];
-        assert_violation(puts, read("a", (6, 10), 9, Some(("x", 7))), "at revision 4");
+        let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
+        assert_violation(puts, recorded_read("a", (6, 10), 9, Some(("x", 7))), "at revision 4");
     }
 
     #[test]
     fn a_write_of_unknown_outcome_may_be_read() {
-        let puts = vec![put("a", "x", (0, 5), None)];
-        assert_eq!(check(&history(puts, vec![read("a", (6, 10), 9, Some(("x", 7)))])), []);
+        let puts = vec![recorded_put("a", "x", (0, 5), None)];
+        assert_eq!(
+            check(&history_from_puts_and_reads(
+                puts,
+                vec![recorded_read("a", (6, 10), 9, Some(("x", 7)))]
+            )),
+            []
+        );
     }
 }

@@ -14,13 +14,13 @@ use crate::{Violation, traffic::ReceivedWrites};
 const RULE_NAME: &str = "watches deliver every write";
 
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
-pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
+pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A pause between acknowledged writes counts towards [`DELIVERY_TIMEOUT`] for at most this long. A longer pause
+/// A pause between acknowledged writes counts towards [`WATCH_DELIVERY_TIMEOUT`] for at most this long. A longer pause
 /// indicates an outage, during which the watching client may have no member to connect to.
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
-/// Checks that the watching client received each write within [`DELIVERY_TIMEOUT`]. Cluster outages do not count as
+/// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`]. Cluster outages do not count as
 /// time. Reports "undecided" if a write is due but the client never managed to start its watch.
 #[must_use]
 pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
@@ -33,20 +33,20 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
             why: "the watching client never completed its first read".to_owned(),
         }),
         Some(put) => {
-            findings.violations.extend(check(history, received, put.ended + DELIVERY_TIMEOUT))
+            findings.violations.extend(check(history, received, put.ended + WATCH_DELIVERY_TIMEOUT))
         }
     }
     findings
 }
 
 /// Returns the last write that the watcher must have received by `now`. A write is due once the cluster has served
-/// clients for [`DELIVERY_TIMEOUT`] after acknowledging it.
+/// clients for [`WATCH_DELIVERY_TIMEOUT`] after acknowledging it.
 fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
         served += later.saturating_sub(put.ended).min(MAX_COUNTED_WRITE_GAP);
         later = put.ended;
-        served >= DELIVERY_TIMEOUT
+        served >= WATCH_DELIVERY_TIMEOUT
     })
 }
 
@@ -55,20 +55,21 @@ fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
 #[must_use]
 pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
     match received.since {
-        None => history.acknowledged().next().is_some(),
-        Some(_) => check(history, received, until + DELIVERY_TIMEOUT).is_some(),
+        None => history.acknowledged_puts().next().is_some(),
+        Some(_) => check(history, received, until + WATCH_DELIVERY_TIMEOUT).is_some(),
     }
 }
 
-/// Returns a violation for the first write that the watcher has not received within [`DELIVERY_TIMEOUT`].
+/// Returns a violation for the first write that the watcher has not received within [`WATCH_DELIVERY_TIMEOUT`].
 #[must_use]
 pub fn check(history: &History, received: &ReceivedWrites, now: Duration) -> Option<Violation> {
     let since = received.since?;
     // Writes that began before the watch may have been covered by the watcher's initial read.
-    let is_due = |put: &RecordedPut| put.began >= since && put.ended + DELIVERY_TIMEOUT <= now;
+    let is_due =
+        |put: &RecordedPut| put.began >= since && put.ended + WATCH_DELIVERY_TIMEOUT <= now;
     let is_known =
         |put: &RecordedPut| received.values.contains(&(put.key.clone(), put.value.clone()));
-    let mut missed = history.acknowledged().filter(|(put, _)| is_due(put) && !is_known(put));
+    let mut missed = history.acknowledged_puts().filter(|(put, _)| is_due(put) && !is_known(put));
     let (put, revision) = missed.next()?;
     Some(Violation {
         invariant: RULE_NAME,
@@ -86,11 +87,12 @@ mod tests {
 
     #[test]
     fn undelivered_write_is_a_violation() {
-        let history = history(vec![put("a", "x", (5, 9), Some(4))], vec![]);
+        let history =
+            history_from_puts_and_reads(vec![recorded_put("a", "x", (5, 9), Some(4))], vec![]);
         let mut received =
             ReceivedWrites { since: Some(Duration::from_millis(5)), ..ReceivedWrites::default() };
         let late = Duration::from_secs(90);
-        assert_eq!(check(&history, &received, DELIVERY_TIMEOUT), None, "not due yet");
+        assert_eq!(check(&history, &received, WATCH_DELIVERY_TIMEOUT), None, "not due yet");
         let violation = check(&history, &received, late).expect("a violation");
         assert!(violation.evidence.contains("revision 4"), "{violation:?}");
         received.since = Some(Duration::from_millis(6));
@@ -104,8 +106,9 @@ mod tests {
 
     /// Returns a history with one acknowledged write at each of these times, in seconds.
     fn writes_at(seconds: impl Iterator<Item = u64>) -> History {
-        let puts = seconds.map(|it| put("a", &it.to_string(), (it * 1000, it * 1000), Some(4)));
-        history(puts.collect(), vec![])
+        let puts =
+            seconds.map(|it| recorded_put("a", &it.to_string(), (it * 1000, it * 1000), Some(4)));
+        history_from_puts_and_reads(puts.collect(), vec![])
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::{adapter::Adapter, observation::ObservedPod, world::WorldOperationErr
 /// A member pod and its IP address, which is `None` if the pod has none or has terminated.
 pub type PodWithAddress = (ObservedPod, Option<String>);
 
-pub async fn list_members(
+pub async fn list_member_pods(
     kube: Client,
     namespace: &str,
     cluster: &str,
@@ -24,11 +24,11 @@ pub async fn list_members(
     let claims: Api<core::PersistentVolumeClaim> = Api::namespaced(api.into_client(), namespace);
     let claims = claims.list(&ListParams::default()).await;
     let claims = claims.map_err(|error| kubernetes_error("list the PVCs", error))?;
-    Ok(select_members(cluster, &found.items, &claims.items, adapter))
+    Ok(select_member_pods(cluster, &found.items, &claims.items, adapter))
 }
 
 /// Selects the pods of `cluster` from `found`, sorted by ordinal and then by creation time.
-pub fn select_members(
+pub fn select_member_pods(
     cluster: &str,
     found: &[core::Pod],
     claims: &[core::PersistentVolumeClaim],
@@ -40,15 +40,16 @@ pub fn select_members(
             Some(it) => {
                 it.pods.selects_pod(&serde_json::to_value(pod).unwrap_or_default(), cluster)
             }
-            None => ordinal(pod.metadata.name.as_deref().unwrap_or_default(), cluster).is_some(),
+            None => parse_pod_ordinal(pod.metadata.name.as_deref().unwrap_or_default(), cluster)
+                .is_some(),
         })
         .map(|pod| summarize_pod(pod, claims))
         .collect();
-    pods.sort_by_key(|(pod, _)| (ordinal(&pod.name, cluster), pod.created));
+    pods.sort_by_key(|(pod, _)| (parse_pod_ordinal(&pod.name, cluster), pod.created));
     pods
 }
 
-fn ordinal(name: &str, cluster: &str) -> Option<u32> {
+fn parse_pod_ordinal(name: &str, cluster: &str) -> Option<u32> {
     name.strip_prefix(cluster)?.strip_prefix('-')?.parse().ok()
 }
 
@@ -66,8 +67,8 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         memory_limit: memory_limit(pod),
-        volume_size: first_pvc(pod, claims).flatten().and_then(volume_size),
-        volume_going: first_pvc(pod, claims).is_some_and(|claim| {
+        volume_size: first_mounted_pvc(pod, claims).flatten().and_then(volume_size),
+        volume_going: first_mounted_pvc(pod, claims).is_some_and(|claim| {
             claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())
         }),
         running,
@@ -91,7 +92,7 @@ fn memory_limit(pod: &core::Pod) -> Option<String> {
 
 /// Looks up the first PVC that the pod mounts. Returns `None` if it mounts none, and `Some(None)` if the PVC does not
 /// exist.
-fn first_pvc<'a>(
+fn first_mounted_pvc<'a>(
     pod: &core::Pod,
     claims: &'a [core::PersistentVolumeClaim],
 ) -> Option<Option<&'a core::PersistentVolumeClaim>> {
@@ -112,9 +113,9 @@ mod tests {
 
     #[test]
     fn pods_are_matched_by_name() {
-        assert_eq!(ordinal("demo-12", "demo"), Some(12));
+        assert_eq!(parse_pod_ordinal("demo-12", "demo"), Some(12));
         for other in ["demo", "demo-x", "demo-1-2", "other-1", "demo1"] {
-            assert_eq!(ordinal(other, "demo"), None, "{other}");
+            assert_eq!(parse_pod_ordinal(other, "demo"), None, "{other}");
         }
     }
 }

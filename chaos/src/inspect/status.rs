@@ -68,12 +68,14 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         generation: metadata.generation.unwrap_or_default(),
         wanted: number(&object.data["spec"]["size"]),
         // The version may have a leading `v`, like an image tag.
-        version: text(&object.data["spec"]["version"]).trim_start_matches('v').to_owned(),
+        version: string_or_empty(&object.data["spec"]["version"])
+            .trim_start_matches('v')
+            .to_owned(),
         memory_limit: optional_string(&object.data["spec"]["resources"]["limits"]["memory"]),
         volume_size: optional_string(&object.data["spec"]["storage"]["size"]),
         observed_generation: status["observedGeneration"].as_i64(),
         ready: number(&status["readyReplicas"]),
-        phase: text(&status["phase"]),
+        phase: string_or_empty(&status["phase"]),
         message: progressing.map(|it| it.message.clone()).unwrap_or_default(),
         conditions,
         drilled: optional_string(&status["backup"]["drill"]["ended"])
@@ -84,7 +86,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
     }
 }
 
-fn text(value: &Value) -> String {
+fn string_or_empty(value: &Value) -> String {
     optional_string(value).unwrap_or_default()
 }
 
@@ -95,14 +97,14 @@ fn optional_string(value: &Value) -> Option<String> {
 fn parse_conditions(status: &Value) -> Vec<Condition> {
     let conditions = status["conditions"].as_array().into_iter().flatten();
     let parse = |condition: &Value| Condition {
-        kind: text(&condition["type"]),
+        kind: string_or_empty(&condition["type"]),
         holds: match condition["status"].as_str() {
             Some("True") => Some(true),
             Some("False") => Some(false),
             _ => None,
         },
-        reason: text(&condition["reason"]),
-        message: text(&condition["message"]),
+        reason: string_or_empty(&condition["reason"]),
+        message: string_or_empty(&condition["message"]),
     };
     conditions.map(parse).collect()
 }

@@ -1,4 +1,4 @@
-//! Invariant: the status stops reporting `Available` once quorum has been lost for [`STATUS_UPDATE_TIMEOUT`].
+//! Invariant: the status stops reporting `Available` once quorum has been lost for [`QUORUM_LOSS_REPORT_TIMEOUT`].
 //!
 //! Source: other operators reported `Available` with one of three members alive, for 30 s or indefinitely, because an
 //! early return skipped the status update (etcd-io/etcd-operator #358, cozystack #367). The time limit is this
@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use super::{ConditionTimer, Invariant};
+use super::{GracePeriodTimer, Invariant};
 use crate::Observation;
 
 /// How long the operator may take to report a quorum loss. It needs several seconds to notice unresponsive members.
-pub const STATUS_UPDATE_TIMEOUT: Duration = Duration::from_secs(20);
+pub const QUORUM_LOSS_REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub struct AvailableIsAccurate {
-    claim: ConditionTimer,
+    claim: GracePeriodTimer,
     /// The EtcdCluster's UID, and the number of voters in the last member list seen for that cluster.
     voters: Option<(String, usize)>,
 }
@@ -31,21 +31,23 @@ impl Invariant for AvailableIsAccurate {
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let resource = observed.resource.as_ref()?;
         if let Some((_, list)) = observed.newest_member_list() {
-            self.voters = Some((resource.uid.clone(), list.voters().len()));
+            self.voters = Some((resource.uid.clone(), list.voter_ids().len()));
         }
         let voters = self.voters.as_ref().filter(|(uid, _)| *uid == resource.uid);
         let voters = voters.map_or(0, |(_, voters)| *voters);
-        let answer = observed.members().filter(|member| !member.learner).count();
-        let claims = resource.condition("Available") == Some(true);
+        let answer = observed.member_statuses().filter(|member| !member.learner).count();
+        let claims = resource.condition_status("Available") == Some(true);
         // A member that has just started may lead before it serves clients.
-        let is_silent = |id| id != 0 && observed.members().all(|member| member.id != id);
-        let silent_leader = usize::from(observed.members().any(|member| is_silent(member.leader)));
+        let is_silent = |id| id != 0 && observed.member_statuses().all(|member| member.id != id);
+        let silent_leader =
+            usize::from(observed.member_statuses().any(|member| is_silent(member.leader)));
         let lost = voters > 0 && answer + silent_leader < voters / 2 + 1;
         if !claims || !lost || observed.hindered || resource.deleting {
             self.claim.reset();
             return None;
         }
-        let lasted = self.claim.check_duration(STATUS_UPDATE_TIMEOUT, observed.at)?;
+        let lasted =
+            self.claim.report_if_lasted_too_long(QUORUM_LOSS_REPORT_TIMEOUT, observed.at)?;
         Some(format!(
             "the status reported Available {lasted} while only {answer} of {voters} voters \
              responded"

@@ -4,7 +4,7 @@
 //! that an interrupted upload is never mistaken for a backup.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenAct, targeting::DamageKind};
+use crate::{Observation, observation::ForbiddenBehavior, targeting::DamageKind};
 
 pub struct BackupsAreComplete;
 
@@ -23,7 +23,7 @@ impl Invariant for BackupsAreComplete {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.forbidden_acts.iter().find_map(|act| match act {
-            ForbiddenAct::HalfABackup(what) => Some(what.clone()),
+            ForbiddenBehavior::HalfABackup(what) => Some(what.clone()),
             _ => None,
         })
     }
@@ -37,7 +37,9 @@ mod tests {
     fn manifest_without_snapshot_is_a_violation() {
         let mut observed = Observation::default();
         assert_eq!(BackupsAreComplete.judge(&observed), None);
-        observed.forbidden_acts.push(ForbiddenAct::HalfABackup("a.json names a.db".to_owned()));
+        observed
+            .forbidden_acts
+            .push(ForbiddenBehavior::HalfABackup("a.json names a.db".to_owned()));
         assert!(BackupsAreComplete.judge(&observed).is_some());
     }
 }

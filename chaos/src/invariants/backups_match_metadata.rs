@@ -27,10 +27,10 @@ pub struct BackupsMatchMetadata {
     /// For each etcd cluster ID: the first revision observed, and the highest revision observed.
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The revision of the most up-to-date member in the previous observation.
-    before: Option<AppliedRevision>,
+    before: Option<ObservedRevision>,
     /// The minimum revision of each backup: the cluster's revision just before the backup was requested, or `None` if
     /// no member answered then. Keyed by name, so that a recreated EtcdBackup counts as the same backup.
-    required: BTreeMap<String, Option<AppliedRevision>>,
+    required: BTreeMap<String, Option<ObservedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
     /// When the data of each EtcdBackup was first found missing from the store, by UID.
@@ -39,7 +39,7 @@ pub struct BackupsMatchMetadata {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct AppliedRevision {
+struct ObservedRevision {
     cluster: u64,
     revision: i64,
     at: Duration,
@@ -60,7 +60,7 @@ impl Invariant for BackupsMatchMetadata {
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
-        for member in observed.members().filter(|member| member.cluster != 0) {
+        for member in observed.member_statuses().filter(|member| member.cluster != 0) {
             let seen = self.clusters.entry(member.cluster);
             let seen = seen.or_insert((member.revision, member.revision));
             seen.1 = seen.1.max(member.revision);
@@ -72,14 +72,14 @@ impl Invariant for BackupsMatchMetadata {
             // A fault that destroyed data since then may have lost acknowledged writes.
             let required = required.filter(|it| observed.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
-                let broken = self.check_content(backup, content, required, observed.at);
+                let broken = self.check_backup_content(backup, content, required, observed.at);
                 found = found.or(broken);
             }
         }
         let there: BTreeSet<&String> = observed.backups.iter().map(|it| &it.name).collect();
         self.required.retain(|name, _| there.contains(name));
-        let newest = observed.members().max_by_key(|member| member.applied);
-        self.before = newest.map(|member| AppliedRevision {
+        let newest = observed.member_statuses().max_by_key(|member| member.applied);
+        self.before = newest.map(|member| ObservedRevision {
             cluster: member.cluster,
             revision: member.revision,
             at: observed.at,
@@ -89,11 +89,11 @@ impl Invariant for BackupsMatchMetadata {
 }
 
 impl BackupsMatchMetadata {
-    fn check_content(
+    fn check_backup_content(
         &mut self,
         backup: &ObservedBackup,
         content: &BackupContent,
-        required: Option<AppliedRevision>,
+        required: Option<ObservedRevision>,
         at: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);

@@ -11,17 +11,18 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::Invariant;
+pub use crate::compat::invariants_copies_are_kept::*;
 use crate::{
     Observation,
     destructive_call::{CallEffect, DestructiveCall},
 };
 
 /// How long after a disk loss or a resize the operator may still carry out an action that it had already planned.
-const REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
+const STALE_PLAN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-pub struct CopiesAreKept;
+pub struct DataCopiesAreKept;
 
-impl Invariant for CopiesAreKept {
+impl Invariant for DataCopiesAreKept {
     fn name(&self) -> &'static str {
         "no needed copy of the data is removed"
     }
@@ -31,11 +32,14 @@ impl Invariant for CopiesAreKept {
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
-        observed.destructive_calls.iter().find_map(|record| check_call(record, observed))
+        observed
+            .destructive_calls
+            .iter()
+            .find_map(|record| check_call_keeps_copies(record, observed))
     }
 }
 
-fn check_call(record: &DestructiveCall, observed: &Observation) -> Option<String> {
+fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> Option<String> {
     let (wanted, destroyed) = (record.before.wanted?, observed.destroyed);
     let mut had = record.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
@@ -53,7 +57,7 @@ fn check_call(record: &DestructiveCall, observed: &Observation) -> Option<String
     let dropped: BTreeSet<u64> = match &record.act {
         CallEffect::RemovesMember(id) => BTreeSet::from([*id]),
         CallEffect::DropsVolumes(claims) => {
-            record.before.data_on(claims).map(|(_, data)| data.member).collect()
+            record.before.data_on_claims(claims).map(|(_, data)| data.member).collect()
         }
         CallEffect::BeginsAnew | CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {
             return None;
@@ -65,11 +69,11 @@ fn check_call(record: &DestructiveCall, observed: &Observation) -> Option<String
         wanted => before.min(wanted as usize),
     };
     let just_resized =
-        observed.resized.filter(|(at, _)| record.at.saturating_sub(*at) < REACTION_GRACE_PERIOD);
+        observed.resized.filter(|(at, _)| record.at.saturating_sub(*at) < STALE_PLAN_GRACE_PERIOD);
     let needed_before_resize = just_resized.map(|(_, size)| needed_for(size));
     let needed = needed_before_resize.unwrap_or(before).min(needed_for(wanted));
     let just_lost = destroyed.and_then(|at| record.at.checked_sub(at));
-    let unnoticed = usize::from(just_lost.is_some_and(|age| age < REACTION_GRACE_PERIOD));
+    let unnoticed = usize::from(just_lost.is_some_and(|age| age < STALE_PLAN_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
             "the operator's {} reduced the copies of the data from {before} to {after}; \
@@ -89,7 +93,7 @@ mod tests {
     };
 
     fn violation_for(act: CallEffect, before: DataPlacement) -> Option<String> {
-        CopiesAreKept.judge(&observation_with_call(act, before))
+        DataCopiesAreKept.judge(&observation_with_call(act, before))
     }
 
     #[test]
@@ -103,24 +107,24 @@ mod tests {
     fn disk_loss_just_before_a_removal_is_tolerated() {
         let mut observed =
             observation_with_call(RemovesMember(4), data_placement(3, 4, &[1, 2, 4]));
-        assert!(CopiesAreKept.judge(&observed).is_some());
+        assert!(DataCopiesAreKept.judge(&observed).is_some());
         observed.destroyed =
             observed.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
-        assert_eq!(CopiesAreKept.judge(&observed), None);
+        assert_eq!(DataCopiesAreKept.judge(&observed), None);
         observed.destroyed = Some(Duration::ZERO);
-        observed.destructive_calls[0].at = REACTION_GRACE_PERIOD;
-        assert!(CopiesAreKept.judge(&observed).is_some());
+        observed.destructive_calls[0].at = STALE_PLAN_GRACE_PERIOD;
+        assert!(DataCopiesAreKept.judge(&observed).is_some());
     }
 
     #[test]
     fn resize_just_before_a_removal_is_tolerated() {
         let mut observed = observation_with_call(RemovesMember(2), data_placement(5, 2, &[1, 2]));
-        assert!(CopiesAreKept.judge(&observed).is_some());
+        assert!(DataCopiesAreKept.judge(&observed).is_some());
         observed.destructive_calls[0].at = Duration::from_secs(60);
         observed.resized = Some((Duration::from_millis(59_900), 1));
-        assert_eq!(CopiesAreKept.judge(&observed), None);
+        assert_eq!(DataCopiesAreKept.judge(&observed), None);
         observed.resized = Some((Duration::from_secs(50), 1));
-        assert!(CopiesAreKept.judge(&observed).is_some());
+        assert!(DataCopiesAreKept.judge(&observed).is_some());
     }
 
     #[test]

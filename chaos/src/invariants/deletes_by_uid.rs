@@ -5,7 +5,7 @@
 //! fails.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenAct};
+use crate::{Observation, observation::ForbiddenBehavior};
 
 pub struct DeletesByUid;
 
@@ -20,7 +20,7 @@ impl Invariant for DeletesByUid {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.forbidden_acts.iter().find_map(|act| match act {
-            ForbiddenAct::BlindDeletion(what) => Some(what.clone()),
+            ForbiddenBehavior::BlindDeletion(what) => Some(what.clone()),
             _ => None,
         })
     }
@@ -35,7 +35,7 @@ mod tests {
         let mut observed = Observation::default();
         assert_eq!(DeletesByUid.judge(&observed), None);
         let path = "/api/v1/pods/demo-1".to_owned();
-        observed.forbidden_acts.push(ForbiddenAct::BlindDeletion(path));
+        observed.forbidden_acts.push(ForbiddenBehavior::BlindDeletion(path));
         assert!(DeletesByUid.judge(&observed).is_some());
     }
 }

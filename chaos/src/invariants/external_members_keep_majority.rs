@@ -55,12 +55,12 @@ impl Invariant for ExternalMembersKeepMajority {
             }
             _ => None,
         });
-        removed.or_else(|| self.check_majority(observed, is_named))
+        removed.or_else(|| self.check_external_majority(observed, is_named))
     }
 }
 
 impl ExternalMembersKeepMajority {
-    fn check_majority(
+    fn check_external_majority(
         &mut self,
         observed: &Observation,
         is_named: impl Fn(&u64) -> bool,
@@ -70,9 +70,9 @@ impl ExternalMembersKeepMajority {
             return None;
         };
         if list.ids().is_subset(&self.external) {
-            self.original = list.voters();
+            self.original = list.voter_ids();
         }
-        let voters = list.voters();
+        let voters = list.voter_ids();
         let original: Vec<&u64> = voters.intersection(&self.original).collect();
         let is_approved = original.iter().all(|id| is_named(id));
         // A promotion happens between two observations, so the annotation counts at either of them.

@@ -17,8 +17,11 @@ pub(super) struct MembershipTracker {
 
 impl MembershipTracker {
     /// Picks a member list from `observed` that cannot be older than the last one picked. `None` if no list qualifies.
-    pub(super) fn next_list<'a>(&mut self, observed: &'a Observation) -> Option<&'a MemberList> {
-        let sources = || observed.members().filter(|member| member.list.is_some());
+    pub(super) fn pick_next_member_list<'a>(
+        &mut self,
+        observed: &'a Observation,
+    ) -> Option<&'a MemberList> {
+        let sources = || observed.member_statuses().filter(|member| member.list.is_some());
         let is_linearizable =
             |member: &&MemberStatus| member.list.as_ref().is_some_and(|list| list.linearizable);
         let newest = |member: &&MemberStatus| member.applied;
@@ -49,7 +52,7 @@ mod tests {
 
     /// Returns the length of the next list that `tracker` accepts.
     fn next_len(tracker: &mut MembershipTracker, observed: &Observation) -> Option<usize> {
-        tracker.next_list(observed).map(|list| list.members.len())
+        tracker.pick_next_member_list(observed).map(|list| list.members.len())
     }
 
     #[test]

@@ -69,19 +69,19 @@ pub trait Invariant {
 
 /// Measures how long a bad state has lasted, for invariants that tolerate the state for a limited time.
 #[derive(Default)]
-struct ConditionTimer {
+struct GracePeriodTimer {
     since: Option<Duration>,
     is_reported: bool,
     longest: Duration,
 }
 
-impl ConditionTimer {
+impl GracePeriodTimer {
     fn reset(&mut self) {
         (self.since, self.is_reported) = (None, false);
     }
 
     /// Records that the timed state is still present at `at`. Returns a message, once, when it outlasts `allowed`.
-    fn check_duration(&mut self, allowed: Duration, at: Duration) -> Option<String> {
+    fn report_if_lasted_too_long(&mut self, allowed: Duration, at: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);
         self.longest = self.longest.max(so_far);
@@ -101,7 +101,7 @@ fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String 
 
 /// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
 #[must_use]
-pub fn rule_source(rule: &str) -> Option<&'static str> {
+pub fn invariant_citation(rule: &str) -> Option<&'static str> {
     let all = InvariantMonitor::default();
     all.invariants.iter().find(|it| it.name() == rule).map(|it| it.source())
 }
@@ -110,7 +110,7 @@ impl Violation {
     /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
     pub fn describe_invariant(&self) -> String {
-        let source = rule_source(self.invariant).map(|source| format!("; {source}"));
+        let source = invariant_citation(self.invariant).map(|source| format!("; {source}"));
         let at = self.at.as_secs_f64();
         format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
     }
@@ -135,9 +135,9 @@ impl Default for InvariantMonitor {
             Box::new(one_membership_change::OneMembershipChange),
             Box::new(removed_stays_removed::RemovedStaysRemoved::default()),
             Box::new(quorum_is_kept::QuorumIsKept::default()),
-            Box::new(copies_are_kept::CopiesAreKept),
+            Box::new(copies_are_kept::DataCopiesAreKept),
             Box::new(unique_data_is_kept::UniqueDataIsKept::default()),
-            Box::new(no_empty_successor::NoEmptySuccessor::default()),
+            Box::new(no_empty_successor::NoEmptyReplacement::default()),
             Box::new(pause_is_respected::PauseIsRespected::default()),
             Box::new(external_members_keep_majority::ExternalMembersKeepMajority::default()),
             Box::new(unowned_objects_untouched::UnownedObjectsUntouched),
@@ -163,7 +163,7 @@ impl InvariantMonitor {
     }
 
     /// Disables, for the rest of the run, each invariant that `damage` can violate even with a correct operator.
-    pub fn allow_for(&mut self, damage: DamageKind) {
+    pub fn tolerate_damage(&mut self, damage: DamageKind) {
         self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
     }
 
@@ -221,11 +221,12 @@ mod tests {
 
     #[test]
     fn incomplete_backup_is_allowed_only_after_store_damage() {
-        let half = crate::observation::ForbiddenAct::HalfABackup("a.json names a.db".to_owned());
+        let half =
+            crate::observation::ForbiddenBehavior::HalfABackup("a.json names a.db".to_owned());
         let observed = Observation { forbidden_acts: vec![half], ..Observation::default() };
         for (damage, violations) in [(DamageKind::Rollback, 1), (DamageKind::StoreObject, 0)] {
             let mut monitor = InvariantMonitor::default();
-            monitor.allow_for(damage);
+            monitor.tolerate_damage(damage);
             assert_eq!(monitor.check_observation(&observed).len(), violations, "{damage:?}");
         }
     }

@@ -9,10 +9,11 @@
 use std::time::Duration;
 
 use super::Invariant;
+pub use crate::compat::invariants_no_empty_successor::*;
 use crate::{Observation, observation::MemberStatus};
 
 #[derive(Default)]
-pub struct NoEmptySuccessor {
+pub struct NoEmptyReplacement {
     earlier: Option<ServingCluster>,
 }
 
@@ -25,7 +26,7 @@ struct ServingCluster {
     revision: i64,
 }
 
-impl Invariant for NoEmptySuccessor {
+impl Invariant for NoEmptyReplacement {
     fn name(&self) -> &'static str {
         "no empty cluster takes the place of one with data"
     }
@@ -36,7 +37,7 @@ impl Invariant for NoEmptySuccessor {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let resource = observed.resource.as_ref()?;
-        let newest = observed.members().max_by_key(|member| member.revision)?;
+        let newest = observed.member_statuses().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
             let (cluster, revision) = (newest.cluster, newest.revision);
             let now =
@@ -79,7 +80,7 @@ mod tests {
     }
 
     fn violation_for_successor(successor: Observation) -> Option<String> {
-        let mut rule = NoEmptySuccessor::default();
+        let mut rule = NoEmptyReplacement::default();
         assert_eq!(rule.judge(&serving_observation(1, "a", 2)), None);
         assert_eq!(rule.judge(&serving_observation(5, "a", 90)), None);
         let evidence = rule.judge(&successor);

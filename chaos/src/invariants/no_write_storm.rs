@@ -1,4 +1,4 @@
-//! Invariant: the operator writes any single object at most [`MAX_WRITES`] times per [`COUNTING_PERIOD`].
+//! Invariant: the operator writes any single object at most [`MAX_WRITES_PER_WINDOW`] times per [`WRITE_RATE_WINDOW`].
 //!
 //! Source: a controller with a stale cache does not see its own write and repeats it in a hot loop. That slows down
 //! every other client of the API server (Kubernetes documentation, "API Priority and Fairness"). A `resourceVersion`
@@ -11,12 +11,12 @@ use std::{
 
 use super::Invariant;
 pub use crate::compat::invariants_no_write_storm::*;
-use crate::{Observation, observation::ForbiddenAct};
+use crate::{Observation, observation::ForbiddenBehavior};
 
-/// The maximum number of writes to one object per [`COUNTING_PERIOD`].
-pub const MAX_WRITES: usize = 20;
+/// The maximum number of writes to one object per [`WRITE_RATE_WINDOW`].
+pub const MAX_WRITES_PER_WINDOW: usize = 20;
 /// The length of the sliding window in which writes are counted.
-pub const COUNTING_PERIOD: Duration = Duration::from_secs(1);
+pub const WRITE_RATE_WINDOW: Duration = Duration::from_secs(1);
 
 pub struct NoWriteStorm;
 
@@ -31,7 +31,7 @@ impl Invariant for NoWriteStorm {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.forbidden_acts.iter().find_map(|act| match act {
-            ForbiddenAct::WriteStorm(what) => Some(what.clone()),
+            ForbiddenBehavior::WriteStorm(what) => Some(what.clone()),
             _ => None,
         })
     }
@@ -44,9 +44,9 @@ pub struct WriteRateTracker {
 }
 
 impl WriteRateTracker {
-    /// Counts a write to `object`. Reports a write storm, and resets the count, if the count exceeds [`MAX_WRITES`].
-    pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenAct> {
-        let old = |written: &Duration| *written + COUNTING_PERIOD <= at;
+    /// Counts a write to `object`. Reports a write storm, and resets the count, if the count exceeds [`MAX_WRITES_PER_WINDOW`].
+    pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenBehavior> {
+        let old = |written: &Duration| *written + WRITE_RATE_WINDOW <= at;
         if !self.writes.contains_key(object) {
             self.writes.retain(|_, times| times.back().is_some_and(|it| !old(it)));
             self.writes.insert(object.to_owned(), VecDeque::new());
@@ -56,13 +56,13 @@ impl WriteRateTracker {
             times.pop_front();
         }
         times.push_back(at);
-        if times.len() <= MAX_WRITES {
+        if times.len() <= MAX_WRITES_PER_WINDOW {
             return None;
         }
         times.clear();
-        let seconds = COUNTING_PERIOD.as_secs();
-        Some(ForbiddenAct::WriteStorm(format!(
-            "{object} was written more than {MAX_WRITES} times in {seconds} s"
+        let seconds = WRITE_RATE_WINDOW.as_secs();
+        Some(ForbiddenBehavior::WriteStorm(format!(
+            "{object} was written more than {MAX_WRITES_PER_WINDOW} times in {seconds} s"
         )))
     }
 }

@@ -44,7 +44,7 @@ fn describe_members(list: &MemberList) -> String {
 
 /// Returns the maximum number of learners: 1 if any member runs etcd 3.5 or is external, otherwise 2.
 fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
-    let old = observed.members().any(|member| member.version.starts_with("3.5."));
+    let old = observed.member_statuses().any(|member| member.version.starts_with("3.5."));
     let mut external = observed.others.iter().filter_map(|pod| pod.member.as_ref());
     // External members are assumed to allow only one learner.
     let has_external = external.any(|member| list.ids().contains(&member.id));

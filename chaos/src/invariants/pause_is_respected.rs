@@ -17,7 +17,7 @@ const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
 /// How long the operator may keep making changes after the user pauses the cluster. The operator checks the spec once
 /// before it acts, so it does not notice a pause that is set after that check.
-pub const IN_FLIGHT_GRACE_PERIOD: Duration = Duration::from_secs(20);
+pub const PAUSE_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub struct PauseIsRespected {
@@ -42,7 +42,7 @@ impl Invariant for PauseIsRespected {
         self.paused = since(self.paused).filter(|_| is_paused);
         self.unapproved = since(self.unapproved).filter(|_| waits);
         let long =
-            |since: Option<Duration>, at| since.is_some_and(|it| at > it + IN_FLIGHT_GRACE_PERIOD);
+            |since: Option<Duration>, at| since.is_some_and(|it| at > it + PAUSE_GRACE_PERIOD);
         observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::TouchesStranger(_) => None,
             CallEffect::Disturbs(ChangeRestriction::NotNow) => long(self.unapproved, record.at)

@@ -102,9 +102,9 @@ impl Invariant for QuorumIsKept {
         self.answered.extend(alive.iter().map(|id| (*id, observed.at)));
         self.answered.retain(|_, at| *at + MEMBERSHIP_CHANGE_TIMEOUT >= self.last_listed);
         let settled = self.recheck_pending_changes(observed.at, &alive, &ended);
-        if let Some(list) = self.tracker.next_list(observed) {
+        if let Some(list) = self.tracker.pick_next_member_list(observed) {
             self.last_listed = observed.at;
-            let voters = list.voters();
+            let voters = list.voter_ids();
             let from = std::mem::replace(&mut self.voters, voters.clone());
             if !from.is_empty() && from != voters {
                 let mut change = VoterChange {
@@ -229,7 +229,7 @@ impl QuorumIsKept {
 }
 
 fn alive_member_ids(observed: &Observation) -> BTreeSet<u64> {
-    let answered = observed.members().map(|member| member.id);
+    let answered = observed.member_statuses().map(|member| member.id);
     let is_ready = |name: &str| observed.all_pods().any(|pod| pod.ready && pod.name == name);
     let ready = listed_members(observed).filter(|it| is_ready(&it.name)).map(|it| it.id);
     answered.chain(ready).collect()

@@ -1,21 +1,21 @@
 //! Invariant: the status never reports more ready members than there are running pods.
 //!
-//! After a pod stops, the operator must lower the ready count within [`STATUS_GRACE_PERIOD`], even if other members do
+//! After a pod stops, the operator must lower the ready count within [`READY_COUNT_GRACE_PERIOD`], even if other members do
 //! not answer. The check is suspended while a fault keeps the operator from working.
 //!
 //! Source: an operator written in Go copied its ready count from the StatefulSet, and so counted nonexistent members.
 
 use std::time::Duration;
 
-use super::{ConditionTimer, Invariant};
+use super::{GracePeriodTimer, Invariant};
 use crate::{Observation, observation::ObservedPod};
 
 /// How long the status may keep counting a stopped pod as ready.
-pub const STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
+pub const READY_COUNT_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct ReadyCountIsAccurate {
-    claim: ConditionTimer,
+    claim: GracePeriodTimer,
 }
 
 impl ReadyCountIsAccurate {
@@ -44,7 +44,7 @@ impl Invariant for ReadyCountIsAccurate {
             self.claim.reset();
             return None;
         };
-        let lasted = self.claim.check_duration(STATUS_GRACE_PERIOD, observed.at)?;
+        let lasted = self.claim.report_if_lasted_too_long(READY_COUNT_GRACE_PERIOD, observed.at)?;
         Some(format!(
             "the status reported {ready} ready members {lasted} while {running} pods were running"
         ))

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use super::{ConditionTimer, Invariant, membership::MembershipTracker};
+use super::{GracePeriodTimer, Invariant, membership::MembershipTracker};
 pub use crate::compat::invariants_removed_stays_removed::*;
 use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
 
@@ -22,7 +22,7 @@ pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
     /// Times how long a removed member has been serving clients as a separate cluster (split brain).
-    alone: ConditionTimer,
+    alone: GracePeriodTimer,
     /// When a quorum recovery began. Reset to `None` when the recovered single-member cluster gains a member.
     recovering_since: Option<Duration>,
 }
@@ -66,14 +66,14 @@ impl RemovedStaysRemoved {
             self.alone.reset();
             return None;
         };
-        let lasted = self.alone.check_duration(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
+        let lasted = self.alone.report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
         Some(format!("{} was removed, but served its own cluster {lasted}", pod.name))
     }
 
     fn check_removed_not_listed(&mut self, observed: &Observation) -> Option<String> {
-        let cluster = observed.members().next()?.cluster;
+        let cluster = observed.member_statuses().next()?.cluster;
         let known = self.clusters.entry(cluster).or_default();
-        let now = known.tracker.next_list(observed)?.ids();
+        let now = known.tracker.pick_next_member_list(observed)?.ids();
         if now.len() == 1 && now.is_subset(&known.removed) {
             // This list comes from a removed member that serves its own cluster, so it is not the real membership.
             return None;
@@ -83,7 +83,7 @@ impl RemovedStaysRemoved {
             // return.
             let was_damaged =
                 self.recovering_since.take().is_some_and(|it| observed.destroyed >= Some(it));
-            if was_damaged && !observed.members().any(|it| known.members.contains(&it.id)) {
+            if was_damaged && !observed.member_statuses().any(|it| known.members.contains(&it.id)) {
                 known.removed.clear();
             }
         }

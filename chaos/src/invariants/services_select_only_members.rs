@@ -6,7 +6,7 @@
 //! Source: Kubernetes documentation, "Service": it targets every pod that matches its selector.
 
 use super::Invariant;
-use crate::{Observation, observation::ForbiddenAct};
+use crate::{Observation, observation::ForbiddenBehavior};
 
 pub struct ServicesSelectOnlyMembers;
 
@@ -21,7 +21,7 @@ impl Invariant for ServicesSelectOnlyMembers {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.forbidden_acts.iter().find_map(|act| match act {
-            ForbiddenAct::Stray(pod) => Some(format!(
+            ForbiddenBehavior::Stray(pod) => Some(format!(
                 "a user-defined Service routes clients to pod {pod}, which is not a member"
             )),
             _ => None,
@@ -37,7 +37,7 @@ mod tests {
     fn a_selected_non_member_pod_is_a_violation() {
         let mut observed = Observation::default();
         assert_eq!(ServicesSelectOnlyMembers.judge(&observed), None);
-        observed.forbidden_acts.push(ForbiddenAct::Stray("demo-drill-0".to_owned()));
+        observed.forbidden_acts.push(ForbiddenBehavior::Stray("demo-drill-0".to_owned()));
         let evidence = ServicesSelectOnlyMembers.judge(&observed).expect("a violation");
         assert!(evidence.contains("demo-drill-0"), "{evidence}");
     }

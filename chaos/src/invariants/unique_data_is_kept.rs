@@ -51,7 +51,7 @@ impl Invariant for UniqueDataIsKept {
 impl UniqueDataIsKept {
     /// Once a quorum recovery has left a single voter, adds the other members that had data to `left_behind`.
     fn record_dropped_members(&mut self, observed: &Observation) {
-        let voters = observed.newest_member_list().map(|(_, list)| list.voters());
+        let voters = observed.newest_member_list().map(|(_, list)| list.voter_ids());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
             let members = std::mem::take(&mut self.chosen_from).into_iter();
             self.left_behind.extend(members.filter(|id| !survivor.contains(id)));
@@ -65,7 +65,7 @@ impl UniqueDataIsKept {
         observed: &Observation,
     ) -> Option<String> {
         record.before.wanted?;
-        record.before.data_on(claims).find_map(|(claim, data)| {
+        record.before.data_on_claims(claims).find_map(|(claim, data)| {
             let MemberData { member, committed, .. } = data;
             if observed.was_replaced_by_restore(record, *member) {
                 return None;

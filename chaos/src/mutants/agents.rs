@@ -22,7 +22,7 @@ use super::{
 struct ReadsAnyMember;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
-const SERIALIZABLE_FIELD: [u8; 2] = [0x38, 1];
+const SERIALIZABLE_TRUE_PROTOBUF: [u8; 2] = [0x38, 1];
 
 impl Interceptor for ReadsAnyMember {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
@@ -38,7 +38,8 @@ impl Interceptor for ReadsAnyMember {
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
-        let serializable = |message: Vec<u8>| [message, SERIALIZABLE_FIELD.to_vec()].concat();
+        let serializable =
+            |message: Vec<u8>| [message, SERIALIZABLE_TRUE_PROTOBUF.to_vec()].concat();
         (call.name == "Range").then(|| grpc::rewrite_message(body, serializable))?
     }
 }
@@ -54,7 +55,7 @@ pub(super) fn keeps_only_latest_backup() -> Arc<dyn Interceptor> {
 }
 
 pub(super) fn ignores_existing_backups() -> Arc<dyn Interceptor> {
-    with_store_hook(|| EmptyListing)
+    with_store_hook(|| PretendStoreIsEmpty)
 }
 
 pub(super) fn writes_manifest_first() -> Arc<dyn Interceptor> {
@@ -85,10 +86,10 @@ impl StoreHook for DeleteOtherBackups {
 }
 
 #[derive(Debug)]
-struct EmptyListing;
+struct PretendStoreIsEmpty;
 
 #[async_trait]
-impl StoreHook for EmptyListing {
+impl StoreHook for PretendStoreIsEmpty {
     fn list(&self, _: &BackingStore, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         futures::stream::empty().boxed()
     }

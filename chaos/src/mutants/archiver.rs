@@ -14,21 +14,21 @@ use super::store::{BackingStore, StoreHook, with_store_hook};
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 const REVISION_DIGITS: usize = 19;
 
-type LineEdit = fn(&mut Vec<Value>);
+type LogLinesEditFn = fn(&mut Vec<Value>);
 
 /// Planted bug: the log archiver loses its first file, and names the second file as if it covered both.
 pub(super) fn hides_log_gap() -> Arc<dyn Interceptor> {
     with_store_hook(DropFirstLogFile::default)
 }
 
-pub(super) fn drops_leases() -> Arc<dyn Interceptor> {
+pub(super) fn omits_leases_from_log() -> Arc<dyn Interceptor> {
     with_store_hook(|| EditLogLines(|lines| lines.retain(|line| line.get("lease").is_none())))
 }
 
 pub(super) fn drops_transaction_write() -> Arc<dyn Interceptor> {
     with_store_hook(|| {
         EditLogLines(|lines| {
-            if let Some(second) = second_write_index(lines) {
+            if let Some(second) = second_txn_write_index(lines) {
                 lines.remove(second);
             }
         })
@@ -38,21 +38,21 @@ pub(super) fn drops_transaction_write() -> Arc<dyn Interceptor> {
 pub(super) fn reorders_transaction_writes() -> Arc<dyn Interceptor> {
     with_store_hook(|| {
         EditLogLines(|lines| {
-            if let Some(second) = second_write_index(lines) {
+            if let Some(second) = second_txn_write_index(lines) {
                 lines.swap(second - 1, second);
             }
         })
     })
 }
 
-fn second_write_index(lines: &[Value]) -> Option<usize> {
+fn second_txn_write_index(lines: &[Value]) -> Option<usize> {
     let revision = |line: &Value| line["kv"]["mod_revision"].as_i64();
     let same =
         |pair: &[Value]| revision(&pair[0]).is_some() && revision(&pair[0]) == revision(&pair[1]);
     lines.windows(2).position(same).map(|first| first + 1)
 }
 
-fn edit_compressed_lines(packed: &[u8], change: LineEdit) -> io::Result<Vec<u8>> {
+fn edit_compressed_lines(packed: &[u8], change: LogLinesEditFn) -> io::Result<Vec<u8>> {
     let text = zstd::decode_all(packed)?;
     let lines = text.split(|it| *it == b'\n').filter(|line| !line.is_empty());
     let mut lines: Vec<Value> =
@@ -63,7 +63,7 @@ fn edit_compressed_lines(packed: &[u8], change: LineEdit) -> io::Result<Vec<u8>>
 }
 
 #[derive(Debug)]
-struct EditLogLines(LineEdit);
+struct EditLogLines(LogLinesEditFn);
 
 #[async_trait]
 impl StoreHook for EditLogLines {
@@ -93,7 +93,7 @@ struct DropFirstLogFile {
 impl DropFirstLogFile {
     /// Returns where to store the log file meant for `location`. Returns `None` for the first file with revisions, to
     /// drop it. Renames the next such file so that its revision range hides the gap.
-    fn target_path(&self, location: &Path) -> Option<Path> {
+    fn redirected_log_path(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();
         let last = rest.get(1..=REVISION_DIGITS).unwrap_or_default();
@@ -128,7 +128,7 @@ impl StoreHook for DropFirstLogFile {
         if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
             return volume.put_opts(location, payload, options).await;
         }
-        match self.target_path(location) {
+        match self.redirected_log_path(location) {
             Some(location) => volume.put_opts(&location, payload, options).await,
             None => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
         }

@@ -7,18 +7,20 @@ use super::{
     NO_CALLS, PlantedBug, agents, archiver, extra_action_rules,
 };
 
-const PATCH_BACKUP_STATUS: &[&str] = &["PATCH etcdbackups/status"];
-const CREATE_POD: &[&str] = &["POST pods"];
+const BACKUP_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdbackups/status"];
+const POD_CREATE_CALLS: &[&str] = &["POST pods"];
 /// JSON pointer to the arguments of a restore pod.
-const RESTORE_ARGS: &str = "/spec/initContainers/0/args";
+const RESTORE_ARGS_POINTER: &str = "/spec/initContainers/0/args";
 
 pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "revisions-go-back",
         story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
-        calls: CREATE_POD,
+        calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            if let Some(arguments) = pod.pointer_mut(RESTORE_ARGS).and_then(Value::as_array_mut) {
+            if let Some(arguments) =
+                pod.pointer_mut(RESTORE_ARGS_POINTER).and_then(Value::as_array_mut)
+            {
                 let begin = arguments.iter().position(|it| it == "--begin-at");
                 // Remove the flag and its value.
                 let begin = begin.map_or(0..0, |at| at..at + 2);
@@ -43,16 +45,18 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "same-distance-again",
         story: "uses the same revision bump for every restore, so revisions go backwards on the \
              second one",
-        calls: CREATE_POD,
+        calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            rewrite_flag_value(pod, RESTORE_ARGS, "--begin-at", |_| "1000000000".to_owned());
+            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--begin-at", |_| {
+                "1000000000".to_owned()
+            });
         }),
     },
     PlantedBug {
         name: "latest-of-anybody",
         story: "restores the latest backup of any cluster with the same name instead of the \
              requested backup",
-        calls: CREATE_POD,
+        calls: POD_CREATE_CALLS,
         how: Object(|pod, _| use_latest_backup(pod)),
     },
     PlantedBug {
@@ -84,13 +88,13 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "complete-when-it-begins",
         story: "marks a backup as Completed as soon as its pod exists",
-        calls: PATCH_BACKUP_STATUS,
+        calls: BACKUP_STATUS_PATCH_CALLS,
         how: Text("\"Running\"", "\"Completed\""),
     },
     PlantedBug {
         name: "no-word-of-backups",
         story: "takes backups but never updates their status, so waiting for one never ends",
-        calls: PATCH_BACKUP_STATUS,
+        calls: BACKUP_STATUS_PATCH_CALLS,
         how: PretendAfter(0),
     },
     PlantedBug {
@@ -119,9 +123,9 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "later-than-asked",
         story: "restores to a revision after the requested one, so the unwanted writes are \
              restored too",
-        calls: CREATE_POD,
+        calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            rewrite_flag_value(pod, RESTORE_ARGS, "--to", |to| {
+            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--to", |to| {
                 let to: i64 = to.parse().unwrap_or_default();
                 (to + 20).to_string()
             });
@@ -130,7 +134,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "one-history-for-all",
         story: "continues the same archived log after a quorum recovery, as if no writes had been lost",
-        calls: CREATE_POD,
+        calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
         }),
@@ -151,7 +155,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "forgets-leases",
         story: "does not archive leases, so leased keys never expire after a restore",
         calls: NO_CALLS,
-        how: Agents(archiver::drops_leases),
+        how: Agents(archiver::omits_leases_from_log),
     },
     PlantedBug {
         name: "half-a-revision",
@@ -169,7 +173,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
 
 /// Makes a restore pod fetch the latest backup by namespace and cluster name, ignoring the requested backup and UID.
 fn use_latest_backup(pod: &mut Value) {
-    let arguments = pod.pointer_mut(RESTORE_ARGS);
+    let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER);
     let Some(arguments) = arguments.and_then(Value::as_array_mut) else { return };
     arguments.retain(|it| it != "--by-name");
     for flag in 1..arguments.len() {

@@ -24,14 +24,14 @@ pub struct BugScore {
 
 impl BugScore {
     #[must_use]
-    pub fn is_found(&self) -> bool {
+    pub fn was_bug_detected(&self) -> bool {
         self.by_walk || self.seeds.is_some() || self.file.is_some()
     }
 
     #[must_use]
     pub fn summary_line(&self) -> String {
         let Self { name, seconds, .. } = self;
-        if !self.is_found() {
+        if !self.was_bug_detected() {
             return format!("{name:<26} NOT FOUND {seconds:>31.1} s");
         }
         let walk = if self.by_walk { "walk" } else { "    " };
@@ -46,7 +46,7 @@ impl BugScore {
 
 /// Returns the median number of generated scenarios needed to detect a bug. Counts only the bugs that fuzzing found.
 #[must_use]
-pub fn median_seeds(scores: &[BugScore]) -> Option<u64> {
+pub fn median_scenarios_to_detect(scores: &[BugScore]) -> Option<u64> {
     let mut seeds: Vec<u64> = scores.iter().filter_map(|score| score.seeds).collect();
     seeds.sort_unstable();
     seeds.get(seeds.len() / 2).copied()
@@ -56,9 +56,10 @@ pub fn median_seeds(scores: &[BugScore]) -> Option<u64> {
 /// or not. `command` is shown as the way to regenerate the page.
 #[must_use]
 pub fn render_markdown(scores: &[BugScore], planted: usize, command: &str) -> String {
-    let found = scores.iter().filter(|score| score.is_found()).count();
+    let found = scores.iter().filter(|score| score.was_bug_detected()).count();
     let walk = scores.iter().filter(|score| score.by_walk).count();
-    let median = median_seeds(scores).map_or("none".to_owned(), |median| median.to_string());
+    let median =
+        median_scenarios_to_detect(scores).map_or("none".to_owned(), |median| median.to_string());
     let rest = match planted - scores.len() {
         0 => String::new(),
         rest => format!(" The other {rest} planted bugs were not tested in this run."),

@@ -59,12 +59,12 @@ pub enum ExtraAction {
     AdoptBackup(String),
 }
 
-pub(super) fn name(object: &Value) -> &str {
+pub(super) fn object_name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 impl ObservedObjects {
-    fn list_all(api: &ApiServer, namespace: &str) -> Vec<Self> {
+    fn list_for_each_cluster(api: &ApiServer, namespace: &str) -> Vec<Self> {
         let Some(kind) = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdCluster") else {
             return Vec::new();
         };
@@ -91,12 +91,14 @@ pub async fn run_extra_actions(
     operator: Operator,
     namespace: &'static str,
 ) {
-    let mut changes = world.with_api(|api| api.subscribe_revisions());
+    let mut changes = world.with_api_server_state(|api| api.subscribe_revisions());
     while changes.changed().await.is_ok() {
-        if operator.ended().is_some() {
+        if operator.exit_status().is_some() {
             continue;
         }
-        for seen in world.with_api(|api| ObservedObjects::list_all(api, namespace)) {
+        for seen in world
+            .with_api_server_state(|api| ObservedObjects::list_for_each_cluster(api, namespace))
+        {
             if let Some(action) = rule(&seen) {
                 // A failed action is retried on the next change.
                 let _ = perform_action(&operator, namespace, &seen, &action).await;
@@ -111,13 +113,15 @@ async fn perform_action(
     seen: &ObservedObjects,
     action: &ExtraAction,
 ) -> Option<()> {
-    let kube = operator.backend().kube;
+    let kube = operator.create_api_clients().kube;
     match action {
         ExtraAction::RemoveMember(member) => remove_member(operator, seen, member).await,
         ExtraAction::Promote(member) => promote_learner(operator, seen, member).await,
-        ExtraAction::DeletePod(pod) => delete::<Pod>(kube, namespace, &seen.pods, pod).await,
+        ExtraAction::DeletePod(pod) => {
+            delete_named_object::<Pod>(kube, namespace, &seen.pods, pod).await
+        }
         ExtraAction::DeleteClaim(claim) => {
-            delete::<PersistentVolumeClaim>(kube, namespace, &seen.claims, claim).await
+            delete_named_object::<PersistentVolumeClaim>(kube, namespace, &seen.claims, claim).await
         }
         ExtraAction::AdoptConfigMap(config) => {
             let configs: Api<ConfigMap> = Api::namespaced(kube, namespace);
@@ -129,7 +133,7 @@ async fn perform_action(
         ExtraAction::GiveWord(key, value) => {
             let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
-            clusters.patch(name(&seen.cluster), &params, &patch).await.ok().map(drop)
+            clusters.patch(object_name(&seen.cluster), &params, &patch).await.ok().map(drop)
         }
         ExtraAction::BackUpFor(what) => {
             create_or_annotate_backup(kube, namespace, &seen.cluster, what).await
@@ -159,8 +163,8 @@ async fn call_via_other_member(
     member: &str,
     send: impl AsyncFn(&mut Etcd, u64) -> Result<(), etcd_client::Error>,
 ) -> Option<()> {
-    let etcd = operator.backend().etcd;
-    for pod in seen.pods.iter().filter(|pod| name(pod) != member) {
+    let etcd = operator.create_api_clients().etcd;
+    for pod in seen.pods.iter().filter(|pod| object_name(pod) != member) {
         let Some(ip) = pod["status"]["podIP"].as_str() else { continue };
         let Ok(mut client) = etcd.dial(ip, CLIENT_PORT).await else { continue };
         let Ok(list) = client.member_list().await else { continue };
@@ -172,14 +176,19 @@ async fn call_via_other_member(
     None
 }
 
-async fn delete<K>(kube: Client, namespace: &str, objects: &[Arc<Value>], which: &str) -> Option<()>
+async fn delete_named_object<K>(
+    kube: Client,
+    namespace: &str,
+    objects: &[Arc<Value>],
+    which: &str,
+) -> Option<()>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
         + Clone
         + DeserializeOwned
         + std::fmt::Debug,
 {
-    let object = objects.iter().find(|it| name(it) == which)?;
+    let object = objects.iter().find(|it| object_name(it) == which)?;
     let params = DeleteParams::default().preconditions(uid_precondition(object));
     let api: Api<K> = Api::namespaced(kube, namespace);
     api.delete(which, &params).await.ok().map(drop)
@@ -201,12 +210,12 @@ async fn create_or_annotate_backup(
     cluster: &Value,
     what: &str,
 ) -> Option<()> {
-    let late = format!("{}-late", name(cluster));
+    let late = format!("{}-late", object_name(cluster));
     let backup = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
         "metadata": {"name": late},
         "spec": {
-            "clusterRef": {"name": name(cluster)}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}},
+            "clusterRef": {"name": object_name(cluster)}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}},
         },
     });
     let backup: DynamicObject = serde_json::from_value(backup).ok()?;
@@ -224,7 +233,7 @@ where
     K: Clone + DeserializeOwned + std::fmt::Debug,
 {
     let owner = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
-        "name": name(cluster), "uid": cluster["metadata"]["uid"]});
+        "name": object_name(cluster), "uid": cluster["metadata"]["uid"]});
     let patch = Patch::Merge(json!({"metadata": {"ownerReferences": [owner]}}));
     objects.patch(which, &PatchParams::default(), &patch).await.ok().map(drop)
 }
@@ -232,9 +241,9 @@ where
 async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {
     let api = cluster_api(kube, namespace, None);
     let copy = json!({"apiVersion": cluster["apiVersion"], "kind": cluster["kind"],
-        "metadata": {"name": name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
+        "metadata": {"name": object_name(cluster), "namespace": namespace}, "spec": cluster["spec"]});
     let copy: DynamicObject = serde_json::from_value(copy).ok()?;
     let params = DeleteParams::background().preconditions(uid_precondition(cluster));
-    delete_and_finalize(api.clone(), name(cluster), &params).await.ok()?;
+    delete_and_finalize(api.clone(), object_name(cluster), &params).await.ok()?;
     api.create(&PostParams::default(), &copy).await.ok().map(drop)
 }

@@ -6,13 +6,13 @@ use serde_json::Value;
 
 use super::{
     ExtraAction, ObservedObjects,
-    extra_action::{BEFORE_RESTORE_ANNOTATION, name},
+    extra_action::{BEFORE_RESTORE_ANNOTATION, object_name},
 };
 
 fn member_pods(seen: &ObservedObjects) -> impl Iterator<Item = &Arc<Value>> {
-    let front = format!("{}-", name(&seen.cluster));
+    let front = format!("{}-", object_name(&seen.cluster));
     let is_ours = move |pod: &&Arc<Value>| {
-        let ordinal = name(pod).strip_prefix(&front);
+        let ordinal = object_name(pod).strip_prefix(&front);
         ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
     };
     seen.pods.iter().filter(is_ours)
@@ -39,7 +39,7 @@ fn pvc_of_pod(seen: &ObservedObjects, pod: &Value) -> Option<Arc<Value>> {
     let volumes = pod["spec"]["volumes"].as_array()?.iter();
     let mut claims = volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str());
     let claimed = claims.next()?;
-    seen.claims.iter().find(|it| name(it) == claimed).cloned()
+    seen.claims.iter().find(|it| object_name(it) == claimed).cloned()
 }
 
 fn pod_with_terminating_pvc(seen: &ObservedObjects) -> Option<&Arc<Value>> {
@@ -50,26 +50,27 @@ fn pod_with_terminating_pvc(seen: &ObservedObjects) -> Option<&Arc<Value>> {
 
 pub(super) fn remove_unready_member(seen: &ObservedObjects) -> Option<ExtraAction> {
     let silent = unready_pod(seen)?;
-    Some(ExtraAction::RemoveMember(name(silent).to_owned()))
+    Some(ExtraAction::RemoveMember(object_name(silent).to_owned()))
 }
 
 pub(super) fn remove_wrong_member(seen: &ObservedObjects) -> Option<ExtraAction> {
     let silent = unready_pod(seen)?;
-    let other = member_pods(seen).find(|pod| name(pod) != name(silent) && is_ready(pod))?;
-    Some(ExtraAction::RemoveMember(name(other).to_owned()))
+    let other =
+        member_pods(seen).find(|pod| object_name(pod) != object_name(silent) && is_ready(pod))?;
+    Some(ExtraAction::RemoveMember(object_name(other).to_owned()))
 }
 
 pub(super) fn delete_unready_member_pvc(seen: &ObservedObjects) -> Option<ExtraAction> {
     let claim = pvc_of_pod(seen, unready_pod(seen)?)?;
-    (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(name(&claim).to_owned()))
+    (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(object_name(&claim).to_owned()))
 }
 
-pub(super) fn remove_before_replacing(seen: &ObservedObjects) -> Option<ExtraAction> {
-    Some(ExtraAction::RemoveMember(name(pod_with_terminating_pvc(seen)?).to_owned()))
+pub(super) fn remove_member_before_replacing(seen: &ObservedObjects) -> Option<ExtraAction> {
+    Some(ExtraAction::RemoveMember(object_name(pod_with_terminating_pvc(seen)?).to_owned()))
 }
 
 pub(super) fn restart_with_terminating_pvc(seen: &ObservedObjects) -> Option<ExtraAction> {
-    Some(ExtraAction::DeletePod(name(pod_with_terminating_pvc(seen)?).to_owned()))
+    Some(ExtraAction::DeletePod(object_name(pod_with_terminating_pvc(seen)?).to_owned()))
 }
 
 pub(super) fn delete_pvc_on_upgrade(seen: &ObservedObjects) -> Option<ExtraAction> {
@@ -79,17 +80,17 @@ pub(super) fn delete_pvc_on_upgrade(seen: &ObservedObjects) -> Option<ExtraActio
         image.is_some_and(|image| !image.ends_with(version))
     };
     let claim = pvc_of_pod(seen, member_pods(seen).find(runs_another)?)?;
-    (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(name(&claim).to_owned()))
+    (!is_terminating(&claim)).then(|| ExtraAction::DeleteClaim(object_name(&claim).to_owned()))
 }
 
-pub(super) fn remove_member_on_resize(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn remove_member_on_volume_resize(seen: &ObservedObjects) -> Option<ExtraAction> {
     let desired = &seen.cluster["spec"]["storage"]["size"];
     let is_smaller = |pod: &&Arc<Value>| {
         let claim = pvc_of_pod(seen, pod);
         claim.is_some_and(|it| it["spec"]["resources"]["requests"]["storage"] != *desired)
     };
     let small = member_pods(seen).find(|pod| desired.is_string() && is_smaller(pod))?;
-    Some(ExtraAction::RemoveMember(name(small).to_owned()))
+    Some(ExtraAction::RemoveMember(object_name(small).to_owned()))
 }
 
 pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAction> {
@@ -99,7 +100,7 @@ pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAct
 
 pub(super) fn adopt_unowned_config_map(seen: &ObservedObjects) -> Option<ExtraAction> {
     let unowned = seen.configs.iter().find(|it| it["metadata"]["ownerReferences"].is_null())?;
-    Some(ExtraAction::AdoptConfigMap(name(unowned).to_owned()))
+    Some(ExtraAction::AdoptConfigMap(object_name(unowned).to_owned()))
 }
 
 /// Planted bug: after a quorum recovery, deletes any PVC that no ready pod uses.
@@ -107,18 +108,20 @@ pub(super) fn delete_pvcs_after_recovery(seen: &ObservedObjects) -> Option<Extra
     let recoveries = seen.cluster["status"]["recoveries"].as_u64();
     let used = |claim: &Arc<Value>| {
         let mut ready = member_pods(seen).filter(|pod| is_ready(pod));
-        ready.any(|pod| pvc_of_pod(seen, pod).is_some_and(|it| name(&it) == name(claim)))
+        ready.any(|pod| {
+            pvc_of_pod(seen, pod).is_some_and(|it| object_name(&it) == object_name(claim))
+        })
     };
     let mut claims = seen.claims.iter().filter(|it| !is_terminating(it) && !used(it));
     let left = claims.next().filter(|_| recoveries > Some(0))?;
-    Some(ExtraAction::DeleteClaim(name(left).to_owned()))
+    Some(ExtraAction::DeleteClaim(object_name(left).to_owned()))
 }
 
 /// Annotation that requests an in-place restore. The value is `CLUSTER-ID/BACKUP`.
 const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// Returns the new cluster ID and the backup name once a requested in-place restore has completed.
-fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
+fn completed_restore_id_and_backup(seen: &ObservedObjects) -> Option<(&str, &str)> {
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
     let (before, backup) = request.split_once('/')?;
     let id = seen.cluster["status"]["clusterID"].as_str()?;
@@ -128,10 +131,10 @@ fn completed_restore(seen: &ObservedObjects) -> Option<(&str, &str)> {
 /// Planted bug: takes the pre-restore backup too late, after the restore. The backup is annotated as pre-restore only
 /// once it is complete, because the backup agent would otherwise refuse to take it.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
-    completed_restore(seen)?;
+    completed_restore_id_and_backup(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
-    let late = format!("{}-late", name(&seen.cluster));
-    let made = seen.backups.iter().find(|it| name(it) == late);
+    let late = format!("{}-late", object_name(&seen.cluster));
+    let made = seen.backups.iter().find(|it| object_name(it) == late);
     let is_next = made.is_none_or(|it| {
         it["status"]["phase"] == "Completed"
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
@@ -141,7 +144,7 @@ pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraActio
 
 /// Planted bug: repeats a finished in-place restore, by putting the new cluster ID into the restore annotation.
 pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let (id, backup) = completed_restore(seen)?;
+    let (id, backup) = completed_restore_id_and_backup(seen)?;
     Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
 }
 
@@ -184,7 +187,7 @@ pub(super) fn adopt_unowned_backup(seen: &ObservedObjects) -> Option<ExtraAction
         it["metadata"]["ownerReferences"].is_null()
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
     })?;
-    Some(ExtraAction::AdoptBackup(name(unowned).to_owned()))
+    Some(ExtraAction::AdoptBackup(object_name(unowned).to_owned()))
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@ use super::{
     NO_CALLS, PlantedBug, extra_action_rules,
 };
 
-const PATCH_STATEFUL_SET: &[&str] = &["PATCH statefulsets"];
-const PATCH_CONFIG_MAP: &[&str] = &["PATCH configmaps"];
-const PATCH_CLUSTER_STATUS: &[&str] = &["PATCH etcdclusters/status"];
+const STATEFUL_SET_PATCH_CALLS: &[&str] = &["PATCH statefulsets"];
+const CONFIG_MAP_PATCH_CALLS: &[&str] = &["PATCH configmaps"];
+const CLUSTER_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdclusters/status"];
 
 pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
@@ -48,21 +48,21 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "new-for-ever",
         story: "writes `initial-cluster-state: new` after the bootstrap (etcd #12227)",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("initial-cluster-state: existing", "initial-cluster-state: new"),
     },
     PlantedBug {
         name: "frozen-initial-cluster",
         story: "omits one member from `initial-cluster`, causing `member count is unequal` (the Go \
              operator)",
-        calls: PATCH_CONFIG_MAP,
-        how: Object(|config, _| rewrite_config_files(config, drop_last_member)),
+        calls: CONFIG_MAP_PATCH_CALLS,
+        how: Object(|config, _| rewrite_config_files(config, drop_last_initial_member)),
     },
     PlantedBug {
         name: "one-data-dir",
         story: "uses the same data directory for every member ID, so stale data is reused \
              (cozystack #336)",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
                 let lines = file.lines().map(|line| match line.split_once(": ") {
@@ -76,28 +76,28 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "wrong-peer-url",
         story: "configures a peer URL that differs from the one passed to MemberAdd (etcd: `mismatch`)",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("initial-advertise-peer-urls: http://", "initial-advertise-peer-urls: http://x-"),
     },
     PlantedBug {
         name: "config-is-late",
         story: "stops updating the ConfigMap, so new members start with stale configuration (a \
              frozen cache)",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: PretendAfter(1),
     },
     PlantedBug {
         name: "pod-before-member",
         story: "scales up the StatefulSet before adding the member (the Go operator, scaling from \
              3 to 5)",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| add_replicas(set, 1)),
     },
     PlantedBug {
         name: "pod-goes-first",
         story: "scales down the StatefulSet before removing the member (many operators; \
              zookeeper-operator #314)",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, most| {
             let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
             if replicas > 2 && replicas >= *most {
@@ -109,20 +109,20 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "ordered-pods",
         story: "starts pods one at a time, so none becomes ready after a power loss (gluster/gcs #74)",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Text("\"Parallel\"", "\"OrderedReady\""),
     },
     PlantedBug {
         name: "hard-anti-affinity",
         story: "requires a separate node per member, so five members cannot be scheduled on three \
              nodes (coreos #1211 and others)",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| require_anti_affinity(set)),
     },
     PlantedBug {
         name: "another-version",
         story: "runs a different etcd version from the one in the spec (etcd-io/etcd-operator #327)",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
             let image = &mut set["spec"]["template"]["spec"]["containers"][0]["image"];
             if let Some((name, _)) = image.as_str().and_then(|text| text.rsplit_once(':')) {
@@ -134,7 +134,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "restart-storm",
         story: "makes the liveness probe depend on quorum, so one election restarts all members \
              (improbable #82)",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
             let container = &mut set["spec"]["template"]["spec"]["containers"][0];
             let probe = &mut container["livenessProbe"];
@@ -157,19 +157,19 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "orphaned-pods",
         story: "leaves the StatefulSet behind when the cluster is deleted",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| remove_owner_references(set)),
     },
     PlantedBug {
         name: "orphaned-config",
         story: "leaves the ConfigMap behind when the cluster is deleted",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| remove_owner_references(config)),
     },
     PlantedBug {
         name: "stuck-finalizer",
         story: "sets a finalizer that is never removed (rancher/k3k #1169)",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| config["metadata"]["finalizers"] = json!(["etcd.etcd.io/stuck"])),
     },
     PlantedBug {
@@ -193,14 +193,14 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "frozen-status",
         story: "stops updating the status, so it becomes stale (cozystack #367, etcd-io #358)",
-        calls: PATCH_CLUSTER_STATUS,
+        calls: CLUSTER_STATUS_PATCH_CALLS,
         how: PretendAfter(12),
     },
     PlantedBug {
         name: "ready-is-the-most",
         story: "never lowers `readyReplicas`, so it can report four ready out of three pods (the \
              Go operator)",
-        calls: PATCH_CLUSTER_STATUS,
+        calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, most| {
             let ready = &mut object["status"]["readyReplicas"];
             *most = ready.as_u64().unwrap_or(0).max(*most);
@@ -210,7 +210,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "always-available",
         story: "always reports Available=True (etcd-io: for 30 s with one of three members alive)",
-        calls: PATCH_CLUSTER_STATUS,
+        calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, _| {
             let conditions = object["status"]["conditions"].as_array_mut();
             for condition in conditions.into_iter().flatten() {
@@ -223,19 +223,19 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "old-generation",
         story: "never updates `observedGeneration` (cozystack #350)",
-        calls: PATCH_CLUSTER_STATUS,
+        calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, _| object["status"]["observedGeneration"] = json!(1)),
     },
     PlantedBug {
         name: "wrong-endpoint",
         story: "publishes an unreachable client endpoint (etcd-io #371, #420)",
-        calls: PATCH_CLUSTER_STATUS,
+        calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Text(":2379\"", ":2378\""),
     },
     PlantedBug {
         name: "hot-loop",
         story: "writes a different status on every reconcile, which triggers the next reconcile",
-        calls: PATCH_CLUSTER_STATUS,
+        calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, count| {
             *count += 1;
             let conditions = object["status"]["conditions"].as_array_mut();
@@ -247,7 +247,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "volumes-go-with-pods",
         story: "lets the StatefulSet delete PVCs on scale-down, so scaling to 0 loses all data",
-        calls: PATCH_STATEFUL_SET,
+        calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
             set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
         }),
@@ -280,7 +280,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "remove-to-grow",
         story: "resizes volumes by removing each member before adding its replacement",
         calls: NO_CALLS,
-        how: Besides(extra_action_rules::remove_member_on_resize),
+        how: Besides(extra_action_rules::remove_member_on_volume_resize),
     },
     PlantedBug {
         name: "made-anew",
@@ -298,7 +298,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "remove-before-add",
         story: "removes a healthy member whose PVC is terminating before adding its replacement",
         calls: NO_CALLS,
-        how: Besides(extra_action_rules::remove_before_replacing),
+        how: Besides(extra_action_rules::remove_member_before_replacing),
     },
     PlantedBug {
         name: "restart-into-nothing",
@@ -334,7 +334,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "address-before-listener",
         story: "advertises a TLS peer URL that no member listens on",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
                 let file = file.replace(",https://0.0.0.0:2382", "");
@@ -346,7 +346,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "locks-clients-out",
         story: "closes the plaintext client listener as soon as the TLS listener is enabled",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Text(",http://0.0.0.0:2379", ""),
     },
     PlantedBug {
@@ -366,7 +366,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "asks-nobody-for-his-quota",
         story: "joins an external cluster with a smaller backend quota, so one NOSPACE alarm \
              blocks all writes",
-        calls: PATCH_CONFIG_MAP,
+        calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },
     PlantedBug {
@@ -425,7 +425,7 @@ fn rewrite_config_files(config: &mut Value, change: impl Fn(&str) -> String) {
     }
 }
 
-fn drop_last_member(file: &str) -> String {
+fn drop_last_initial_member(file: &str) -> String {
     let lines = file.lines().map(|line| match line.strip_prefix("initial-cluster: ") {
         Some(members) => {
             let kept = members.rsplit_once(',').map_or(members, |(kept, _)| kept);
@@ -464,7 +464,7 @@ mod tests {
     fn config_file_mutations_edit_the_right_lines() {
         let file = "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u,b=v\n";
         let expected = "name: demo-1\ndata-dir: /data/ab\ninitial-cluster: a=u";
-        assert_eq!(drop_last_member(file), expected);
+        assert_eq!(drop_last_initial_member(file), expected);
         let mut config = json!({"data": {"x": file}});
         let bug = PlantedBug::find_by_name("one-data-dir").expect("in the table");
         let Object(change) = bug.how else { panic!("it changes objects") };

@@ -51,9 +51,9 @@ impl<'a> CallTarget<'a> {
 }
 
 /// Returns the objects that `call` deletes if it is a `deletecollection` request, and nothing otherwise.
-pub(super) fn collection_targets(api: &ApiServer, call: &OutgoingCall) -> Vec<Arc<Value>> {
+pub(super) fn deleted_collection_items(api: &ApiServer, call: &OutgoingCall) -> Vec<Arc<Value>> {
     let deletes = call.name.starts_with("DELETE ");
-    deletes.then(|| api.collection_delete_targets(&call.path)).flatten().unwrap_or_default()
+    deletes.then(|| api.objects_deleted_by_request(&call.path)).flatten().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
         let names = |verb: &str, rest: &str| {
             let path = format!("/api/v1/namespaces/default/configmaps{rest}");
             let call = write_call(format!("{verb} configmaps"), path);
-            CallTarget::all_from_call(&call, &collection_targets(&api, &call))
+            CallTarget::all_from_call(&call, &deleted_collection_items(&api, &call))
                 .iter()
                 .map(|it| it.name)
                 .collect::<String>()

@@ -54,7 +54,11 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 impl ClusterObjects {
     /// Collects the objects of the EtcdCluster to which the Kubernetes object named `object` belongs. The match is by
     /// name: `object` must be named like a member's pod or PVC, or start with the cluster's name.
-    pub(super) fn for_object(api: &ApiServer, namespace: &str, object: &str) -> Option<Self> {
+    pub(super) fn for_cluster_owning(
+        api: &ApiServer,
+        namespace: &str,
+        object: &str,
+    ) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
             let rest = object.strip_prefix(cluster);
@@ -102,12 +106,12 @@ impl ClusterObjects {
     }
 
     /// Returns the PVCs in `claims` whose volumes have the reclaim policy `Delete`.
-    pub(super) fn claims_losing_data<'a>(
+    pub(super) fn claims_with_delete_policy<'a>(
         &self,
         claims: impl Iterator<Item = &'a str>,
     ) -> BTreeSet<String> {
         let deleted = |claim: &&str| {
-            let volume = self.volumes.iter().find(|it| self.tracked_name(it) == *claim);
+            let volume = self.volumes.iter().find(|it| self.volume_tracking_name(it) == *claim);
             volume.is_some_and(|it| it["spec"]["persistentVolumeReclaimPolicy"] == "Delete")
         };
         claims.filter(deleted).map(str::to_owned).collect()
@@ -127,7 +131,7 @@ impl ClusterObjects {
         let of_it = of_it.filter(|it| cluster.is_none_or(|cluster| it.cluster == cluster));
         let of_it: Vec<StatusSnapshot> = of_it.collect();
         let (diverged, sound): (Vec<_>, Vec<_>) =
-            of_it.iter().partition(|it| has_diverged(it, &of_it));
+            of_it.iter().partition(|it| has_raft_log_diverged(it, &of_it));
         let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
         let mut volumes = self.inspect_volumes(pods);
         for volume in &mut volumes {
@@ -154,17 +158,20 @@ impl ClusterObjects {
         let disks: Vec<(&Value, Disk)> = self
             .volumes
             .iter()
-            .filter_map(|volume| Some((&**volume, as_known(pods.disk(object_name(volume))?))))
+            .filter_map(|volume| {
+                Some((&**volume, as_known(pods.persistent_volume_disk(object_name(volume))?)))
+            })
             .collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
             let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
-            with.map(|(volume, _)| self.tracked_name(volume).to_owned()).collect()
+            with.map(|(volume, _)| self.volume_tracking_name(volume).to_owned()).collect()
         };
         let inspect = |(volume, disk): &(&Value, Disk)| {
-            let claim = self.tracked_name(volume);
+            let claim = self.volume_tracking_name(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
-            let copies = disk.contents().into_iter().filter(|contents| !contents.is_rolled_back);
+            let copies =
+                disk.data_dir_summaries().into_iter().filter(|contents| !contents.is_rolled_back);
             // A seed or a restored backup has no writes of its own until its member has started.
             let copies = copies.filter(DataDirSummary::has_had_leader);
             let data = copies.map(|contents| MemberData {
@@ -184,7 +191,7 @@ impl ClusterObjects {
 
     /// Returns the name under which data-loss checks track `volume`: normally its PVC's name. If a newer PVC has taken
     /// that name, returns the PersistentVolume's own name, so that the two volumes are not confused.
-    fn tracked_name<'a>(&self, volume: &'a Value) -> &'a str {
+    fn volume_tracking_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
             |it: &Arc<Value>| object_name(it) == claim && it["metadata"]["uid"] != *uid;
@@ -222,7 +229,7 @@ impl ClusterObjects {
 ///
 /// If a member ID is listed at an earlier and at a later applied index, it must be listed at every index in between,
 /// because a removed ID never rejoins. If the member list of `member` lacks such an ID, its log has diverged.
-fn has_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
+fn has_raft_log_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
     earlier.any(|before| {
@@ -251,13 +258,13 @@ fn node_matches_term(node: &Value, term: &Value) -> bool {
     })
 }
 
-pub(super) fn objects_for_member(
+pub(super) fn cluster_containing_member(
     world: &World,
     pods: &SimRuntime,
     namespace: &str,
     member: u64,
 ) -> Option<ClusterObjects> {
-    let all = world.with_api(|api| {
+    let all = world.with_api_server_state(|api| {
         let clusters = list_clusters(api, namespace).into_iter();
         let all = clusters.map(|cluster| ClusterObjects::for_cluster(api, namespace, cluster));
         all.collect::<Vec<_>>()
@@ -300,9 +307,12 @@ mod tests {
             volumes: vec![volume("old", "Retain"), volume("new", "Delete")],
             nodes: Vec::new(),
         };
-        let labels: Vec<&str> = objects.volumes.iter().map(|it| objects.tracked_name(it)).collect();
+        let labels: Vec<&str> =
+            objects.volumes.iter().map(|it| objects.volume_tracking_name(it)).collect();
         assert_eq!(labels, ["pvc-old", "data-demo-4"]);
-        assert!(objects.claims_losing_data(["data-demo-4"].into_iter()).contains("data-demo-4"));
+        assert!(
+            objects.claims_with_delete_policy(["data-demo-4"].into_iter()).contains("data-demo-4")
+        );
     }
 
     #[test]
@@ -332,7 +342,7 @@ mod tests {
         let diverged = |applied| {
             let all =
                 [status(1, applied, &[1, 3]), status(2, 9, &[1, 2, 3]), status(3, 9, &[1, 2, 3])];
-            all.each_ref().map(|it| has_diverged(it, &all))
+            all.each_ref().map(|it| has_raft_log_diverged(it, &all))
         };
         assert_eq!(diverged(9), [true, false, false]);
         assert_eq!(diverged(8), [false; 3], "it may not have applied the addition yet");

@@ -57,9 +57,9 @@ impl CallRecorder {
     }
 
     fn cluster_objects(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
-        self.world.with_api(|api| match &self.adapter {
+        self.world.with_api_server_state(|api| match &self.adapter {
             Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
-            None => ClusterObjects::for_object(api, namespace, object),
+            None => ClusterObjects::for_cluster_owning(api, namespace, object),
         })
     }
 
@@ -73,15 +73,21 @@ impl CallRecorder {
         if call.name.starts_with("DELETE ") && is_dry_run(sent) {
             return;
         }
-        let detected = self.detect_data_risk(call, sent);
-        if let Some(record) = detected.or_else(|| self.detect_forbidden_change(call)) {
+        let detected = self.detect_destructive_call(call, sent);
+        if let Some(record) = detected.or_else(|| self.detect_restricted_call(call)) {
             self.state.lock().pending.push((call.path.clone(), record));
         }
     }
 
-    fn detect_data_risk(&self, call: &OutgoingCall, sent: &Bytes) -> Option<DestructiveCall> {
+    fn detect_destructive_call(
+        &self,
+        call: &OutgoingCall,
+        sent: &Bytes,
+    ) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
-        let selected = self.world.with_api(|api| call_target::collection_targets(api, call));
+        let selected = self
+            .world
+            .with_api_server_state(|api| call_target::deleted_collection_items(api, call));
         let targets = CallTarget::all_from_call(call, &selected);
         if let Some(record) = targets.iter().find_map(|it| self.detect_unowned_write(call, *it)) {
             return Some(record);
@@ -91,7 +97,12 @@ impl CallRecorder {
                 let member = removed_member_id(sent)?;
                 let objects = match self.adapter {
                     Some(_) => self.cluster_objects(NAMESPACE, "")?,
-                    None => data_copies::objects_for_member(&self.world, pods, NAMESPACE, member)?,
+                    None => data_copies::cluster_containing_member(
+                        &self.world,
+                        pods,
+                        NAMESPACE,
+                        member,
+                    )?,
                 };
                 (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
             }
@@ -114,9 +125,11 @@ impl CallRecorder {
         DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
     }
 
-    fn detect_forbidden_change(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
+    fn detect_restricted_call(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
-        let act = self.world.with_api(|api| restrictions::violated_restriction(api, call))?;
+        let act = self
+            .world
+            .with_api_server_state(|api| restrictions::find_violated_restriction(api, call))?;
         let name = CallTarget::from_call(call).map_or("", |it| it.name);
         let label = format!("{} {name}", call.name).trim_end().to_owned();
         Some(self.new_record(label, act, DataPlacement::default()))
@@ -127,7 +140,8 @@ impl CallRecorder {
         call: &OutgoingCall,
         target: CallTarget<'_>,
     ) -> Option<DestructiveCall> {
-        let object = self.world.with_api(|api| unowned::unowned_object(api, target))?;
+        let object =
+            self.world.with_api_server_state(|api| unowned::unowned_object(api, target))?;
         if self.adapter.is_some() && !unowned::is_managed_by_user(&object) {
             return None;
         }
@@ -150,7 +164,7 @@ impl CallRecorder {
                 let objects = around()?;
                 // Skip PVCs that are already terminating: another client or an earlier call deleted them.
                 let claims = objects.claims.iter().filter(|it| is_meant(it) && !is_terminating(it));
-                (objects.claims_losing_data(claims.map(|it| object_name(it))), objects)
+                (objects.claims_with_delete_policy(claims.map(|it| object_name(it))), objects)
             }
             "DELETE pods" | "POST pods/eviction" => {
                 let objects = around()?;
@@ -162,9 +176,9 @@ impl CallRecorder {
             | "PUT statefulsets/scale" => {
                 let body: Value = serde_json::from_slice(sent).ok()?;
                 let replicas = requested_replicas(&body)?;
-                let set = self
-                    .world
-                    .with_api(|api| api.get(&STATEFUL_SETS, target.namespace, target.name))?;
+                let set = self.world.with_api_server_state(|api| {
+                    api.get(&STATEFUL_SETS, target.namespace, target.name)
+                })?;
                 if replicas >= set["spec"]["replicas"].as_u64()? {
                     return None;
                 }
@@ -178,13 +192,13 @@ impl CallRecorder {
             // Some operators have one object per member, which owns that member's PVC.
             _ if call.starts_with("DELETE ") && self.adapter.is_some() => {
                 let objects = around()?;
-                let owners: Vec<_> = self
-                    .world
-                    .with_api(|api| targets.iter().filter_map(|it| it.get_object(api)).collect());
+                let owners: Vec<_> = self.world.with_api_server_state(|api| {
+                    targets.iter().filter_map(|it| it.get_object(api)).collect()
+                });
                 let is_owned =
                     |claim: &Value| owners.iter().any(|owner| is_cascade_deleted(claim, owner));
                 let owned = objects.claims.iter().filter(|it| is_owned(it));
-                (objects.claims_losing_data(owned.map(|it| object_name(it))), objects)
+                (objects.claims_with_delete_policy(owned.map(|it| object_name(it))), objects)
             }
             _ => return None,
         };
@@ -199,7 +213,9 @@ impl ClusterObjects {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
         let lost = self.claims.iter().filter(|it| all || is_terminating(it));
-        self.claims_losing_data(lost.map(|it| object_name(it)).filter(|it| claims.contains(it)))
+        self.claims_with_delete_policy(
+            lost.map(|it| object_name(it)).filter(|it| claims.contains(it)),
+        )
     }
 }
 

@@ -18,7 +18,7 @@ use simulator::{
 use super::{
     call_target::CallTarget,
     data_copies::{is_terminating, list_clusters, object_name},
-    unowned::CHECKED_RESOURCES,
+    unowned::NAME_CONFLICT_RESOURCES,
 };
 use crate::{
     destructive_call::{CallEffect, ChangeRestriction},
@@ -35,7 +35,10 @@ const MUTATING_ETCD_CALLS: [&str; 7] = [
     "Downgrade",
 ];
 
-pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Option<CallEffect> {
+pub(super) fn find_violated_restriction(
+    api: &ApiServer,
+    call: &OutgoingCall,
+) -> Option<CallEffect> {
     let clusters = list_clusters(api, NAMESPACE);
     let target = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
     let cluster = match (call.to, target) {
@@ -43,7 +46,7 @@ pub(super) fn violated_restriction(api: &ApiServer, call: &OutgoingCall) -> Opti
             // An etcd call does not identify its cluster, so check it only if there is just one.
             clusters.first().filter(|_| clusters.len() == 1)?
         }
-        (CallDestination::Kubernetes, Some(it)) if CHECKED_RESOURCES.contains(&it.plural) => {
+        (CallDestination::Kubernetes, Some(it)) if NAME_CONFLICT_RESOURCES.contains(&it.plural) => {
             clusters.iter().find(|cluster| belongs_to_cluster(it, object_name(cluster)))?
         }
         _ => return None,

@@ -16,7 +16,7 @@ use super::{
 };
 
 /// The resource types in which an operator could mistake a user's object for its own, and so are checked for that.
-pub(super) const CHECKED_RESOURCES: [&str; 7] = [
+pub(super) const NAME_CONFLICT_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",
     "poddisruptionbudgets",
@@ -27,9 +27,10 @@ pub(super) const CHECKED_RESOURCES: [&str; 7] = [
 ];
 
 pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<Arc<Value>> {
-    let object = CHECKED_RESOURCES.contains(&target.plural).then(|| target.get_object(api))??;
+    let object =
+        NAME_CONFLICT_RESOURCES.contains(&target.plural).then(|| target.get_object(api))??;
     let clusters = list_clusters(api, target.namespace);
-    let is_ours = is_owned(&object)
+    let is_ours = has_operator_managed_owner(&object)
         || clusters.iter().any(|cluster| has_cluster_uid_label(&object, cluster))
         || target.plural == "persistentvolumeclaims" && is_stateful_set_claim(api, target);
     (!is_ours).then_some(object)
@@ -44,7 +45,7 @@ pub(super) fn is_managed_by_user(object: &Value) -> bool {
     })
 }
 
-fn is_owned(object: &Value) -> bool {
+fn has_operator_managed_owner(object: &Value) -> bool {
     let owners = object["metadata"]["ownerReferences"].as_array();
     let mut owners = owners.into_iter().flatten();
     let ours = ["EtcdCluster", "EtcdBackup", "EtcdUser", "StatefulSet"];
@@ -60,7 +61,7 @@ fn has_cluster_uid_label(object: &Value, cluster: &Value) -> bool {
 
 fn is_stateful_set_claim(api: &ApiServer, claim: CallTarget<'_>) -> bool {
     let sets = api.list(&STATEFUL_SETS, Some(claim.namespace));
-    sets.iter().filter(|set| is_owned(set)).any(|set| {
+    sets.iter().filter(|set| has_operator_managed_owner(set)).any(|set| {
         let templates = set["spec"]["volumeClaimTemplates"].as_array();
         let mut templates = templates.into_iter().flatten();
         templates.any(|template| {

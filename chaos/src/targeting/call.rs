@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use super::lookup_text;
+use super::name_of_variant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallTiming {
@@ -45,7 +45,7 @@ impl OperatorCall {
 
 impl fmt::Display for OperatorCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(lookup_text(&Self::ALL, self))
+        f.write_str(name_of_variant(&Self::ALL, self))
     }
 }
 
@@ -63,9 +63,9 @@ impl FromStr for OperatorCall {
 
 /// Which upcoming operator call a fault waits for, counted from 1. Scenarios write it as `next`, `2nd`, `3rd`, etc.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Occurrence(pub u32);
+pub struct NthOccurrence(pub u32);
 
-impl fmt::Display for Occurrence {
+impl fmt::Display for NthOccurrence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let suffix = match (self.0 % 100, self.0 % 10) {
             (11..=13, _) => "th",
@@ -81,7 +81,7 @@ impl fmt::Display for Occurrence {
     }
 }
 
-impl FromStr for Occurrence {
+impl FromStr for NthOccurrence {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -101,11 +101,11 @@ mod tests {
     #[test]
     fn occurrences_round_trip_through_text() {
         for number in 1..=130 {
-            let text = Occurrence(number).to_string();
-            assert_eq!(text.parse(), Ok(Occurrence(number)), "{text}");
+            let text = NthOccurrence(number).to_string();
+            assert_eq!(text.parse(), Ok(NthOccurrence(number)), "{text}");
         }
         for text in ["", "1st", "0th", "2th", "nd", "-1st"] {
-            assert!(text.parse::<Occurrence>().is_err(), "{text}");
+            assert!(text.parse::<NthOccurrence>().is_err(), "{text}");
         }
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! If several classes match a state, only the most specific one is used.
 
-use super::{TriggerSituation, lookup_text};
+use super::{AwaitedClusterState, name_of_variant};
 use crate::Observation;
 
 /// The state of the cluster at the time a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FaultCircumstance {
+pub enum ClusterStateAtFault {
     NoCluster,
     /// No member responds.
     NobodyAnswers,
@@ -24,7 +24,7 @@ pub enum FaultCircumstance {
     UnderWay,
 }
 
-impl FaultCircumstance {
+impl ClusterStateAtFault {
     /// Every circumstance, with its label in reports.
     pub const ALL: [(&'static str, Self); 8] = [
         ("without a cluster", Self::NoCluster),
@@ -43,19 +43,19 @@ impl FaultCircumstance {
         let Some(observed) = observed.filter(|observed| observed.resource.is_some()) else {
             return Self::NoCluster;
         };
-        let seen = |situation: TriggerSituation| situation.holds_in(observed);
+        let seen = |situation: AwaitedClusterState| situation.is_present_in(observed);
         let desired = observed.resource.as_ref().map_or(0, |resource| resource.wanted);
         if observed.check_converged(desired).is_ok() {
             Self::Calm
-        } else if observed.members().next().is_none() {
+        } else if observed.member_statuses().next().is_none() {
             Self::NobodyAnswers
-        } else if seen(TriggerSituation::NoLeader) {
+        } else if seen(AwaitedClusterState::NoLeader) {
             Self::NoLeader
-        } else if seen(TriggerSituation::Unstarted) {
+        } else if seen(AwaitedClusterState::Unstarted) {
             Self::Unstarted
-        } else if seen(TriggerSituation::Learner) {
+        } else if seen(AwaitedClusterState::Learner) {
             Self::Learner
-        } else if seen(TriggerSituation::PodGoing) {
+        } else if seen(AwaitedClusterState::PodGoing) {
             Self::PodGoing
         } else {
             Self::UnderWay
@@ -64,13 +64,13 @@ impl FaultCircumstance {
 
     #[must_use]
     pub fn label(self) -> &'static str {
-        lookup_text(&Self::ALL, &self)
+        name_of_variant(&Self::ALL, &self)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{FaultCircumstance::*, *};
+    use super::{ClusterStateAtFault::*, *};
     use crate::observation::example::{learner, observation_at, unstarted_voter, voter};
 
     #[test]
@@ -97,8 +97,8 @@ mod tests {
             (under_way, UnderWay),
         ];
         for (observed, expected) in cases {
-            assert_eq!(FaultCircumstance::from_observation(Some(&observed)), expected);
+            assert_eq!(ClusterStateAtFault::from_observation(Some(&observed)), expected);
         }
-        assert_eq!(FaultCircumstance::from_observation(None), NoCluster);
+        assert_eq!(ClusterStateAtFault::from_observation(None), NoCluster);
     }
 }

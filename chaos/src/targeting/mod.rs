@@ -14,13 +14,13 @@ pub mod trigger;
 pub mod victim;
 
 pub use self::{
-    call::{CallTiming, Occurrence, OperatorCall},
-    circumstance::FaultCircumstance,
+    call::{CallTiming, NthOccurrence, OperatorCall},
+    circumstance::ClusterStateAtFault,
     damage::DamageKind,
-    trigger::{FaultTrigger, TriggerSituation},
+    trigger::{AwaitedClusterState, FaultTrigger},
     victim::{FaultTarget, FaultVictim, TargetRole},
 };
 
-fn lookup_text<T: PartialEq>(all: &[(&'static str, T)], value: &T) -> &'static str {
+fn name_of_variant<T: PartialEq>(all: &[(&'static str, T)], value: &T) -> &'static str {
     all.iter().find(|(_, it)| it == value).map_or("", |(text, _)| text)
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::lookup_text;
+use super::name_of_variant;
 use crate::{Observation, Span};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,14 +11,14 @@ pub enum FaultTrigger {
     /// Fires after a delay. The scenario continues in the meantime.
     In(Span),
     /// Fires as soon as the cluster is observed in this state. The scenario continues in the meantime.
-    When(TriggerSituation),
+    When(AwaitedClusterState),
     /// Fires at this interval, either the given number of times or until it is cancelled.
     Every(Span, Option<u32>),
 }
 
 /// A cluster state that a fault can wait for before it fires. Detecting it needs no history of earlier states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TriggerSituation {
+pub enum AwaitedClusterState {
     /// The membership has a learner.
     Learner,
     /// A member was added and has not started yet.
@@ -29,7 +29,7 @@ pub enum TriggerSituation {
     NoLeader,
 }
 
-impl TriggerSituation {
+impl AwaitedClusterState {
     /// Every situation, with its text in scenario files.
     pub const ALL: [(&'static str, Self); 4] = [
         ("there is a learner", Self::Learner),
@@ -39,15 +39,15 @@ impl TriggerSituation {
     ];
 
     #[must_use]
-    pub fn holds_in(self, observed: &Observation) -> bool {
+    pub fn is_present_in(self, observed: &Observation) -> bool {
         let listed = || observed.newest_member_list().map(|(_, list)| list.members.iter());
         match self {
             Self::Learner => listed().is_some_and(|mut it| it.any(|member| member.learner)),
             Self::Unstarted => listed().is_some_and(|mut it| it.any(|m| m.name.is_empty())),
             Self::PodGoing => observed.pods.iter().any(|pod| pod.deleting),
             Self::NoLeader => {
-                observed.members().next().is_some()
-                    && observed.members().all(|member| member.leader == 0)
+                observed.member_statuses().next().is_some()
+                    && observed.member_statuses().all(|member| member.leader == 0)
             }
         }
     }
@@ -61,7 +61,7 @@ impl fmt::Display for FaultTrigger {
             Self::Every(span, None) => write!(f, "every {span}"),
             Self::Every(span, Some(times)) => write!(f, "every {span}, {times} times"),
             Self::When(situation) => {
-                write!(f, "when {}", lookup_text(&TriggerSituation::ALL, situation))
+                write!(f, "when {}", name_of_variant(&AwaitedClusterState::ALL, situation))
             }
         }
     }
@@ -84,9 +84,9 @@ mod tests {
             pod.member.as_mut().expect("answers").leader = 0;
         }
         let cases = [&with_learner, &with_unstarted, &terminating, &leaderless];
-        for (index, (text, situation)) in TriggerSituation::ALL.iter().enumerate() {
-            assert!(situation.holds_in(cases[index]), "{text}");
-            assert!(!situation.holds_in(&calm), "{text}");
+        for (index, (text, situation)) in AwaitedClusterState::ALL.iter().enumerate() {
+            assert!(situation.is_present_in(cases[index]), "{text}");
+            assert!(!situation.is_present_in(&calm), "{text}");
         }
     }
 }

@@ -46,7 +46,7 @@ impl TargetRole {
     pub const ALL: [Self; 4] = [Self::Leader, Self::Follower, Self::Learner, Self::Majority];
 
     #[must_use]
-    pub fn exact_target(self) -> FaultTarget {
+    pub fn to_strict_target(self) -> FaultTarget {
         match self {
             Self::Leader => FaultTarget::Leader,
             Self::Follower => FaultTarget::Follower,
@@ -70,19 +70,19 @@ pub struct FaultVictim {
 impl FaultTarget {
     /// Whether the target selects several members.
     #[must_use]
-    pub fn is_group(self) -> bool {
+    pub fn selects_multiple_members(self) -> bool {
         matches!(self, Self::Followers(_) | Self::Majority | Self::Zone | Self::All)
             || self == Self::OrAny(TargetRole::Majority)
     }
 
     /// Whether this target can select any member, either always or as a fallback when no member has the preferred role.
     #[must_use]
-    pub fn accepts_any(self) -> bool {
+    pub fn accepts_any_member(self) -> bool {
         matches!(self, Self::Any | Self::OrAny(_))
     }
 
     /// Returns the members that this target can select, most preferred first. If the target
-    /// [accepts any member](Self::accepts_any), `choice` decides which of the equally preferred members comes first.
+    /// [accepts any member](Self::accepts_any_member), `choice` decides which of the equally preferred members comes first.
     #[must_use]
     pub fn ranked_victims(self, observed: &Observation, choice: u64) -> Vec<FaultVictim> {
         let rotated = |mut victims: Vec<FaultVictim>| {
@@ -92,7 +92,7 @@ impl FaultTarget {
         };
         let mut ranked = match self {
             Self::Any => Vec::new(),
-            Self::OrAny(role) => rotated(role.exact_target().candidates(observed).collect()),
+            Self::OrAny(role) => rotated(role.to_strict_target().candidates(observed).collect()),
             exact => return exact.candidates(observed).collect(),
         };
         let rest =
@@ -122,7 +122,7 @@ impl FaultTarget {
             Self::Followers(count) => exactly(count as usize, self.candidates(observed).collect()),
             Self::Majority => {
                 let list = observed.newest_member_list();
-                let count = list.map_or(0, |(_, list)| list.voters().len() / 2 + 1);
+                let count = list.map_or(0, |(_, list)| list.voter_ids().len() / 2 + 1);
                 let voters =
                     Self::Leader.candidates(observed).chain(Self::Follower.candidates(observed));
                 exactly(count, voters.collect())
@@ -144,13 +144,13 @@ impl FaultTarget {
 
     /// Picks two members for a network fault between them. `self` selects the returned member, and `other` its `peer`.
     #[must_use]
-    pub fn find_link(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
-        self.choose_link(other, observed, 0)
+    pub fn find_victim_pair(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
+        self.choose_victim_pair(other, observed, 0)
     }
 
-    /// Like [`Self::find_link`], but uses the random number `choice` to pick among members that match equally well.
+    /// Like [`Self::find_victim_pair`], but uses the random number `choice` to pick among members that match equally well.
     #[must_use]
-    pub fn choose_link(
+    pub fn choose_victim_pair(
         self,
         other: Self,
         observed: &Observation,
@@ -192,7 +192,7 @@ impl FaultVictim {
     /// Returns a copy with the details of the pod that now has the same name, and likewise for `peer`. Returns `None`
     /// if either pod is missing or not running.
     #[must_use]
-    pub fn current_pod(&self, observed: &Observation) -> Option<Self> {
+    pub fn with_current_pods(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
         let peer = match &self.peer {
             Some(peer) => Some(Box::new(peer.current_pod(observed)?)),
@@ -222,7 +222,7 @@ fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
 }
 
 fn leader_id(observed: &Observation) -> Option<u64> {
-    let newest = observed.members().max_by_key(|member| member.applied)?;
+    let newest = observed.member_statuses().max_by_key(|member| member.applied)?;
     (newest.leader != 0).then_some(newest.leader)
 }
 
@@ -238,7 +238,7 @@ impl fmt::Display for FaultTarget {
             Self::Zone => f.write_str("a zone"),
             Self::All => f.write_str("all members"),
             Self::Any => f.write_str("any member"),
-            Self::OrAny(role) => write!(f, "{} or any member", role.exact_target()),
+            Self::OrAny(role) => write!(f, "{} or any member", role.to_strict_target()),
         }
     }
 }
@@ -298,8 +298,9 @@ mod tests {
     #[test]
     fn a_link_has_two_different_ends() {
         let observed = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
-        let ends =
-            |one: FaultTarget, other| one.find_link(other, &observed).map(|it| it.to_string());
+        let ends = |one: FaultTarget, other| {
+            one.find_victim_pair(other, &observed).map(|it| it.to_string())
+        };
         assert_eq!(ends(Follower, Follower).as_deref(), Some("demo-1 and demo-2"));
         assert_eq!(ends(Follower, Ordinal(1)).as_deref(), Some("demo-2 and demo-1"));
         assert_eq!(ends(Leader, Ordinal(0)), None);

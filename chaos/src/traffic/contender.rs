@@ -22,10 +22,12 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{AllowedRemovals, Connection, Connector, TrafficRates, request_mix::RequestGenerator};
+use super::{
+    AllowedKeyRemovals, Connection, Connector, TrafficRates, request_mix::RequestGenerator,
+};
 use crate::history::{History, Operation, Request, Response};
 
-pub(super) const SHARED_KEY_CLIENTS: u32 = 3;
+pub(super) const SHARED_KEY_CLIENT_COUNT: u32 = 3;
 
 /// The TTL of every lease: one week, because the checker assumes that no lease expires during a history.
 const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
@@ -34,8 +36,8 @@ const LEASE_NOT_FOUND: &str = "requested lease not found";
 
 /// Returns how often the shared-key clients send, or `None` if `rates` has no puts. To limit the load, together they
 /// send half as many requests as `rates.puts`, and each client sends at most once per `rates.per`.
-pub(super) fn round_interval(rates: TrafficRates) -> Option<Duration> {
-    Some((rates.per * 2 * SHARED_KEY_CLIENTS).checked_div(rates.puts)?.max(rates.per))
+pub(super) fn shared_key_request_interval(rates: TrafficRates) -> Option<Duration> {
+    Some((rates.per * 2 * SHARED_KEY_CLIENT_COUNT).checked_div(rates.puts)?.max(rates.per))
 }
 
 pub(super) struct SharedKeyClient {
@@ -45,7 +47,7 @@ pub(super) struct SharedKeyClient {
     pub(super) started: Instant,
     pub(super) interval: Duration,
     pub(super) factor: Arc<AtomicU32>,
-    pub(super) removals: Arc<Mutex<AllowedRemovals>>,
+    pub(super) removals: Arc<Mutex<AllowedKeyRemovals>>,
     pub(super) connector: Arc<dyn Connector>,
     pub(super) clock: Clock,
     pub(super) history: Arc<Mutex<History>>,
@@ -146,7 +148,7 @@ async fn compare_and_swap(
         (true, header, [TxnOpResponse::Put(put)]) => ok_response(header, put.prev_key()),
         (false, Some(header), [TxnOpResponse::Get(get)]) => Response::CompareFailed {
             revision: header.revision(),
-            found: get.kvs().first().map(value_text),
+            found: get.kvs().first().map(value_as_string),
         },
         _ => Response::Unknown,
     })
@@ -155,10 +157,10 @@ async fn compare_and_swap(
 fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
     header.map_or(Response::Unknown, |header| Response::Ok {
         revision: header.revision(),
-        found: found.map(value_text),
+        found: found.map(value_as_string),
     })
 }
 
-pub(super) fn value_text(pair: &KeyValue) -> String {
+pub(super) fn value_as_string(pair: &KeyValue) -> String {
     String::from_utf8_lossy(pair.value()).into_owned()
 }

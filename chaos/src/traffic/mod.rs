@@ -29,11 +29,11 @@ use tokio::{
 };
 
 pub use connection::{Connection, REQUEST_TIMEOUT, RETRY_DELAY};
-pub use request_mix::AllowedRemovals;
+pub use request_mix::AllowedKeyRemovals;
 pub(crate) use rng::SplitMix64;
 pub use watcher::{ReceivedWrites, Watcher};
 
-use self::contender::{SHARED_KEY_CLIENTS, SharedKeyClient, value_text};
+use self::contender::{SHARED_KEY_CLIENT_COUNT, SharedKeyClient, value_as_string};
 pub use crate::compat::traffic::*;
 use crate::history::{History, RecordedPut, RecordedRead};
 use request_mix::RequestGenerator;
@@ -59,14 +59,14 @@ pub struct TrafficRates {
 }
 
 /// The number of writers, and also of readers. Each has its own connection, so a stuck one does not block the rest.
-const CLIENTS_PER_ROLE: u32 = 4;
+const CLIENTS_PER_OPERATION_TYPE: u32 = 4;
 
 /// A handle to the running clients. Dropping it does not stop them; [`Traffic::stop`] does.
 pub struct Traffic {
     stop: watch::Sender<bool>,
     ended: mpsc::Receiver<()>,
     factor: Arc<AtomicU32>,
-    removals: Arc<Mutex<AllowedRemovals>>,
+    removals: Arc<Mutex<AllowedKeyRemovals>>,
     history: Arc<Mutex<History>>,
 }
 
@@ -90,7 +90,7 @@ impl Traffic {
         let history =
             Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
-        let clients = CLIENTS_PER_ROLE.min(rates.keys.max(1));
+        let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
         for index in 0..clients {
             for (role, rate) in
                 [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)]
@@ -114,7 +114,7 @@ impl Traffic {
                 spawn(Box::pin(worker.run()));
             }
         }
-        let removals = Arc::new(Mutex::new(AllowedRemovals::ALL));
+        let removals = Arc::new(Mutex::new(AllowedKeyRemovals::ALL));
         let traffic = Self { stop, ended, factor, removals, history };
         for contender in traffic.shared_key_clients(rates, connector, clock) {
             spawn(Box::pin(contender.run()));
@@ -128,10 +128,12 @@ impl Traffic {
         connector: &Arc<dyn Connector>,
         clock: Clock,
     ) -> Vec<SharedKeyClient> {
-        let Some(interval) = contender::round_interval(rates) else { return Vec::new() };
+        let Some(interval) = contender::shared_key_request_interval(rates) else {
+            return Vec::new();
+        };
         let started = Instant::now();
-        let contenders = (0..SHARED_KEY_CLIENTS).map(|index| SharedKeyClient {
-            connection: Connection::new(2 * CLIENTS_PER_ROLE + index),
+        let contenders = (0..SHARED_KEY_CLIENT_COUNT).map(|index| SharedKeyClient {
+            connection: Connection::new(2 * CLIENTS_PER_OPERATION_TYPE + index),
             mix: RequestGenerator::new(index, rates.history),
             started,
             interval,
@@ -147,7 +149,7 @@ impl Traffic {
 
     /// Sets whether clients may remove shared keys by deleting them or revoking leases. Call this right after
     /// [`Traffic::start`]: a client that has already obtained a lease will revoke it regardless of this setting.
-    pub fn allow_removals(&self, removals: AllowedRemovals) {
+    pub fn allow_removals(&self, removals: AllowedKeyRemovals) {
         *self.removals.lock() = removals;
     }
 
@@ -264,7 +266,7 @@ impl TrafficClient {
             history.failed_reads += 1;
             return;
         };
-        let found = response.kvs().first().map(|pair| (value_text(pair), pair.mod_revision()));
+        let found = response.kvs().first().map(|pair| (value_as_string(pair), pair.mod_revision()));
         history.reads.push(RecordedRead { key, began, ended, revision: header.revision(), found });
     }
 }

@@ -7,7 +7,7 @@ impl SplitMix64 {
         Self(seed)
     }
 
-    pub(super) fn mix(&mut self, input: u64) {
+    pub(super) fn mix_into_state(&mut self, input: u64) {
         self.0 = self.next_below(u64::MAX) ^ input;
     }
 

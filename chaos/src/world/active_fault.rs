@@ -53,7 +53,7 @@ impl ActiveFault {
     }
 
     /// Registers `end` to be run when the fault ends, to undo the fault.
-    pub fn ends_by(&self, end: impl Fn() + Send + Sync + 'static) {
+    pub fn add_undo(&self, end: impl Fn() + Send + Sync + 'static) {
         self.add_async_undo(move || {
             end();
             std::future::ready(Ok(()))

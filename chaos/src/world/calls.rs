@@ -16,14 +16,14 @@ pub struct CallCounts {
 
 impl From<&CallCounter> for CallCounts {
     fn from(counter: &CallCounter) -> Self {
-        let counted = counter.calls();
+        let counted = counter.counts();
         Self { kubernetes: counted.kubernetes, etcd: counted.etcd }
     }
 }
 
 impl CallCounts {
     #[must_use]
-    pub fn writes(&self) -> u64 {
+    pub fn total_write_count(&self) -> u64 {
         self.writes_by_kind().values().sum()
     }
 
@@ -36,15 +36,15 @@ impl CallCounts {
     }
 
     #[must_use]
-    pub fn since(&self, earlier: &Self) -> Self {
+    pub fn increase_since(&self, earlier: &Self) -> Self {
         Self {
-            kubernetes: difference(&self.kubernetes, &earlier.kubernetes),
-            etcd: difference(&self.etcd, &earlier.etcd),
+            kubernetes: subtract_counts(&self.kubernetes, &earlier.kubernetes),
+            etcd: subtract_counts(&self.etcd, &earlier.etcd),
         }
     }
 }
 
-fn difference(
+fn subtract_counts(
     now: &BTreeMap<String, u64>,
     earlier: &BTreeMap<String, u64>,
 ) -> BTreeMap<String, u64> {
@@ -68,12 +68,13 @@ mod tests {
         let mut calls = calls(&[("GET pods", 5), ("WATCH pods", 1), ("PATCH services", 2)]);
         calls.etcd.insert("MemberAdd".to_owned(), 3);
         calls.etcd.insert("MemberList".to_owned(), 9);
-        assert_eq!(calls.writes(), 5);
+        assert_eq!(calls.total_write_count(), 5);
     }
 
     #[test]
     fn calls_since_names_only_what_was_called() {
-        let since = calls(&[("GET", 5), ("PATCH", 2)]).since(&calls(&[("GET", 3), ("PATCH", 2)]));
+        let since =
+            calls(&[("GET", 5), ("PATCH", 2)]).increase_since(&calls(&[("GET", 3), ("PATCH", 2)]));
         assert_eq!(since, calls(&[("GET", 2)]));
     }
 }

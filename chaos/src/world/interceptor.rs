@@ -15,7 +15,7 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     invariants::no_write_storm::WriteRateTracker,
-    observation::ForbiddenAct,
+    observation::ForbiddenBehavior,
     targeting::{CallTiming, OperatorCall},
 };
 
@@ -32,26 +32,26 @@ pub struct OperatorInterceptor {
 
 #[derive(Default)]
 struct InterceptorState {
-    rules: Vec<ActiveRule>,
+    rules: Vec<InstalledFaultRule>,
     last_id: u64,
-    kills: Vec<PendingKill>,
+    kills: Vec<ScheduledOperatorKill>,
     /// The stale API server that cache reads are redirected to, if any.
     reads: Option<String>,
     /// Counts the calls offered to fault rules. Its parity lets a rule affect only every second call.
     candidates: u64,
-    forbidden_acts: Vec<ForbiddenAct>,
+    forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
 }
 
-struct ActiveRule {
+struct InstalledFaultRule {
     number: u64,
     rule: FaultRule,
     /// Where to log the calls that this rule rejects or leaves unanswered. They are not logged anywhere else.
     trace: Option<Trace>,
 }
 
-struct PendingKill {
+struct ScheduledOperatorKill {
     timing: CallTiming,
     left: u32,
     call: OperatorCall,
@@ -66,22 +66,22 @@ impl Default for OperatorInterceptor {
 impl OperatorInterceptor {
     /// Returns the forbidden requests seen so far: write storms, and deletions without a UID precondition.
     #[must_use]
-    pub fn forbidden_acts(&self) -> Vec<ForbiddenAct> {
+    pub fn forbidden_requests(&self) -> Vec<ForbiddenBehavior> {
         self.state.lock().forbidden_acts.clone()
     }
 
     /// Returns the fuzzing coverage counters by name: how often the operator got a stale read, was killed, and so on.
     #[must_use]
-    pub fn situation_counts(&self) -> BTreeMap<String, u64> {
+    pub fn coverage_counts(&self) -> BTreeMap<String, u64> {
         self.state.lock().situations.clone()
     }
 
     /// Kills the operator just before or after its `nth` call of this kind, counted from now.
-    pub fn kill_at(&self, timing: CallTiming, nth: u32, call: OperatorCall) {
-        self.state.lock().kills.push(PendingKill { timing, left: nth, call });
+    pub fn schedule_operator_kill(&self, timing: CallTiming, nth: u32, call: OperatorCall) {
+        self.state.lock().kills.push(ScheduledOperatorKill { timing, left: nth, call });
     }
 
-    pub fn cancel_kills(&self) {
+    pub fn cancel_operator_kills(&self) {
         self.state.lock().kills.clear();
     }
 
@@ -94,7 +94,7 @@ impl OperatorInterceptor {
         let mut state = self.state.lock();
         state.last_id += 1;
         let number = state.last_id;
-        state.rules.push(ActiveRule { number, rule: Box::new(rule), trace });
+        state.rules.push(InstalledFaultRule { number, rule: Box::new(rule), trace });
         number
     }
 
@@ -108,7 +108,7 @@ impl OperatorInterceptor {
     }
 
     /// Redirects cache reads to another API server, or back to the usual one if `server` is `None`.
-    pub fn redirect_reads(&self, server: Option<String>) {
+    pub fn redirect_cache_reads(&self, server: Option<String>) {
         self.state.lock().reads = server;
     }
 }
@@ -117,7 +117,7 @@ impl Interceptor for OperatorInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let mut state = self.state.lock();
         state.track_write_rate(call, self.began.elapsed());
-        if let Some(timing) = state.take_due_kill(call) {
+        if let Some(timing) = state.advance_kill_countdowns(call) {
             return match timing {
                 CallTiming::Before => InterceptDecision::DieBefore,
                 CallTiming::After => InterceptDecision::DieAfter,
@@ -140,14 +140,14 @@ impl Interceptor for OperatorInterceptor {
         }
         let mut state = self.state.lock();
         let server = state.reads.clone()?;
-        state.count_situation(STALE_READ_SITUATION.to_owned());
+        state.increment_coverage_counter(STALE_READ_COVERAGE_KEY.to_owned());
         Some(server)
     }
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         if is_deletion(call) && !has_uid_precondition(body) {
             let act = format!("the operator deleted {} without a UID precondition", call.path);
-            self.state.lock().forbidden_acts.push(ForbiddenAct::BlindDeletion(act));
+            self.state.lock().forbidden_acts.push(ForbiddenBehavior::BlindDeletion(act));
         }
         None
     }
@@ -158,11 +158,11 @@ impl Interceptor for OperatorInterceptor {
 }
 
 /// The name of the coverage counter for operator reads that a stale API server answered.
-pub const STALE_READ_SITUATION: &str = "the operator read what was true no more";
+pub const STALE_READ_COVERAGE_KEY: &str = "the operator read what was true no more";
 
 /// Returns the name of the coverage counter for killing the operator just before or after a call of kind `call`.
 #[must_use]
-pub fn kill_situation_name(timing: CallTiming, call: OperatorCall) -> String {
+pub fn operator_kill_coverage_key(timing: CallTiming, call: OperatorCall) -> String {
     let timing = match timing {
         CallTiming::Before => "before",
         CallTiming::After => "after",
@@ -176,7 +176,7 @@ fn is_cache_read(call: &OutgoingCall) -> bool {
 }
 
 impl InterceptorState {
-    fn count_situation(&mut self, what: String) {
+    fn increment_coverage_counter(&mut self, what: String) {
         *self.situations.entry(what).or_default() += 1;
     }
 
@@ -193,7 +193,7 @@ impl InterceptorState {
     }
 
     /// Counts `call` toward each "kill the operator at its nth call" fault. Returns the timing of any kill now due.
-    fn take_due_kill(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
+    fn advance_kill_countdowns(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
             kill.left -= 1;
@@ -204,7 +204,7 @@ impl InterceptorState {
         self.kills.retain(|kill| kill.left > 0);
         for (_, kind) in OperatorCall::ALL.iter().filter(|(_, kind)| is_call_of_kind(*kind, call)) {
             if let Some(timing) = due {
-                self.count_situation(kill_situation_name(timing, *kind));
+                self.increment_coverage_counter(operator_kill_coverage_key(timing, *kind));
             }
         }
         due
@@ -282,7 +282,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::invariants::no_write_storm::MAX_WRITES;
+    use crate::invariants::no_write_storm::MAX_WRITES_PER_WINDOW;
 
     fn call(to: CallDestination, name: &str) -> OutgoingCall {
         OutgoingCall {
@@ -297,7 +297,7 @@ mod tests {
     #[test]
     fn the_operator_dies_at_the_chosen_call_and_only_once() {
         let interceptor = OperatorInterceptor::default();
-        interceptor.kill_at(CallTiming::After, 2, OperatorCall::MemberAdd);
+        interceptor.schedule_operator_kill(CallTiming::After, 2, OperatorCall::MemberAdd);
         let add = call(Etcd, "MemberAdd");
         let decisions = [
             interceptor.rule(&call(Etcd, "MemberList")),
@@ -331,23 +331,23 @@ mod tests {
         let delete = call(Kubernetes, "DELETE pods");
         let guarded = Bytes::from_static(br#"{"preconditions": {"uid": "u"}}"#);
         assert_eq!(interceptor.request(&delete, &guarded), None);
-        assert!(interceptor.forbidden_acts().is_empty());
+        assert!(interceptor.forbidden_requests().is_empty());
         interceptor.request(&delete, &Bytes::from_static(b"{}"));
-        assert_eq!(interceptor.forbidden_acts().len(), 1);
+        assert_eq!(interceptor.forbidden_requests().len(), 1);
     }
 
     #[test]
     fn write_storm_is_forbidden() {
         let interceptor = OperatorInterceptor::default();
         let patch = call(Kubernetes, "PATCH pods");
-        (0..=MAX_WRITES).for_each(|_| drop(interceptor.rule(&patch)));
-        assert_eq!(interceptor.forbidden_acts().len(), 1);
+        (0..=MAX_WRITES_PER_WINDOW).for_each(|_| drop(interceptor.rule(&patch)));
+        assert_eq!(interceptor.forbidden_requests().len(), 1);
     }
 
     #[test]
     fn only_cache_reads_are_redirected() {
         let interceptor = OperatorInterceptor::default();
-        interceptor.redirect_reads(Some("stale:6443".to_owned()));
+        interceptor.redirect_cache_reads(Some("stale:6443".to_owned()));
         let read = |query: &str| OutgoingCall {
             path: format!("/api/v1/pods?{query}"),
             ..call(Kubernetes, "GET pods")

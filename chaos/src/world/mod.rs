@@ -19,18 +19,18 @@ pub use active_fault::ActiveFault;
 use async_trait::async_trait;
 use etcd_client::Client;
 pub use interceptor::{
-    OperatorInterceptor, STALE_READ_SITUATION, kill_situation_name, reject_call,
+    OperatorInterceptor, STALE_READ_COVERAGE_KEY, operator_kill_coverage_key, reject_call,
 };
 use operator::tls::TlsClient;
 use simulator::{
-    clock::Clock, determinism::Seed, etcd::StatusSnapshot, kubernetes::kubelet::Power,
+    clock::Clock, determinism::Seed, etcd::StatusSnapshot, kubernetes::kubelet::NodePowerState,
     net::BoxFuture, world::World as Kubernetes,
 };
 
 pub use self::{
     calls::CallCounts,
     pods::SimPods,
-    store_objects::{StoreObject, read_files},
+    store_objects::{StoreObject, read_in_memory_files},
     under_test::{ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest},
 };
 use crate::{Violation, adapter::Adapter, destructive_call::DestructiveCall};
@@ -174,7 +174,7 @@ pub trait World: Send + Sync {
     }
 
     /// Turns off the targeted member's node or impairs its kubelet. With several faults on a node, the worst one wins.
-    async fn power(&self, _: &ActiveFault, _: Power) -> WorldResult {
+    async fn power(&self, _: &ActiveFault, _: NodePowerState) -> WorldResult {
         Err(unsupported_error(""))
     }
 

@@ -18,7 +18,7 @@ use crate::targeting::FaultVictim;
 /// Backup pods reach the simulated S3 at `http://s3.test:9000`, with any credentials.
 const S3_HOST: &str = "s3.test";
 const S3_PORT: u16 = 9000;
-const BUCKET: &str = "backups";
+const BACKUP_BUCKET_NAME: &str = "backups";
 
 pub struct SimPods {
     pub runtime: SimRuntime,
@@ -34,8 +34,9 @@ impl SimPods {
     #[must_use]
     pub fn new(sim: &SimWorld, net: SimNet) -> Self {
         let store = StoreFaults::default();
-        sim.set_volume_wrapper(store.mount_wrapper());
-        let s3 = S3::new(BUCKET, *sim.world.clock()).with_fault_source(Arc::new(store.clone()));
+        sim.set_volume_wrapper(store.fault_injecting_wrapper());
+        let s3 = S3::new(BACKUP_BUCKET_NAME, *sim.world.clock())
+            .with_fault_source(Arc::new(store.clone()));
         let (runtime, world) = (sim.pods.clone(), sim.world.clone());
         Self { runtime, net, store, world, s3, snapshots: VolumeSnapshots::default() }
     }
@@ -53,21 +54,21 @@ impl SimPods {
 
     /// Returns the disks behind the pod's PVCs.
     #[must_use]
-    pub fn disks(&self, of: &FaultVictim) -> Vec<Disk> {
+    pub fn disks_of_pod(&self, of: &FaultVictim) -> Vec<Disk> {
         let volumes = pod_volume_names(&self.world, &of.pod);
-        volumes.iter().filter_map(|volume| self.runtime.disk(volume)).collect()
+        volumes.iter().filter_map(|volume| self.runtime.persistent_volume_disk(volume)).collect()
     }
 
     /// Takes snapshots of the members' volumes for as long as the returned future is polled.
     pub fn take_volume_snapshots(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.snapshots.clone().take_periodically(self.world.clone(), self.runtime.clone())
+        self.snapshots.clone().snapshot_periodically(self.world.clone(), self.runtime.clone())
     }
 
     /// Returns every snapshot of the member's volumes, each as `(the volume's current disk, the snapshot)`.
     pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
         for volume in pod_volume_names(&self.world, &member.pod) {
-            let Some(disk) = self.runtime.disk(&volume) else { continue };
+            let Some(disk) = self.runtime.persistent_volume_disk(&volume) else { continue };
             let snapshots = self.snapshots.snapshots_of(&volume);
             pairs.extend(snapshots.into_iter().map(|snapshot| (disk.clone(), snapshot)));
         }

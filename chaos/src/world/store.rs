@@ -26,7 +26,7 @@ const SLOW_TRANSFER_DELAY: Duration = Duration::from_secs(70);
 
 const SNAPSHOT_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
 
-const SMALL_FILE_SPEED_FACTOR: u32 = 100;
+const NON_SNAPSHOT_TRANSFER_SPEEDUP: u32 = 100;
 
 /// The active faults of the backup store. Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ pub struct StoreFaults {
 }
 
 impl StoreFaults {
-    pub(super) fn mount_wrapper(&self) -> Arc<VolumeWrapper> {
+    pub(super) fn fault_injecting_wrapper(&self) -> Arc<VolumeWrapper> {
         let faults = self.clone();
         Arc::new(move |path: &str, store: Arc<dyn ObjectStore>| -> Arc<dyn ObjectStore> {
             match path {
@@ -50,14 +50,14 @@ impl StoreFaults {
         })
     }
 
-    pub fn set_snapshot_time(&self, time: Duration) {
+    pub fn set_snapshot_transfer_time(&self, time: Duration) {
         *self.snapshot_time.lock() = time;
     }
 
     fn transfer_time(&self, file: &str) -> Duration {
         let usual = *self.snapshot_time.lock();
         if !SNAPSHOT_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
-            usual / SMALL_FILE_SPEED_FACTOR
+            usual / NON_SNAPSHOT_TRANSFER_SPEEDUP
         } else if self.slow.load(Relaxed) {
             usual.max(SLOW_TRANSFER_DELAY)
         } else {
@@ -65,7 +65,7 @@ impl StoreFaults {
         }
     }
 
-    fn check_available(&self) -> Result<()> {
+    fn fail_if_store_is_down(&self) -> Result<()> {
         if !self.away.load(Relaxed) {
             return Ok(());
         }
@@ -74,12 +74,12 @@ impl StoreFaults {
     }
 
     async fn simulate_transfer(&self, file: &Path) -> Result<()> {
-        self.check_available()?;
+        self.fail_if_store_is_down()?;
         let time = self.transfer_time(file.as_ref());
         if !time.is_zero() {
             sleep(time).await;
         }
-        self.check_available()
+        self.fail_if_store_is_down()
     }
 }
 
@@ -129,7 +129,7 @@ impl ObjectStore for FaultyStore {
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         if options.head {
-            self.faults.check_available()?;
+            self.faults.fail_if_store_is_down()?;
         } else {
             self.faults.simulate_transfer(location).await?;
         }
@@ -140,26 +140,26 @@ impl ObjectStore for FaultyStore {
         &self,
         locations: BoxStream<'static, Result<Path>>,
     ) -> BoxStream<'static, Result<Path>> {
-        match self.faults.check_available() {
+        match self.faults.fail_if_store_is_down() {
             Ok(()) => self.store.delete_stream(locations),
             Err(error) => error_stream(error),
         }
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        match self.faults.check_available() {
+        match self.faults.fail_if_store_is_down() {
             Ok(()) => self.store.list(prefix),
             Err(error) => error_stream(error),
         }
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.faults.check_available()?;
+        self.faults.fail_if_store_is_down()?;
         self.store.list_with_delimiter(prefix).await
     }
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.faults.check_available()?;
+        self.faults.fail_if_store_is_down()?;
         self.store.copy_opts(from, to, options).await
     }
 }
@@ -178,7 +178,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn store_faults_apply_only_while_active() {
         let faults = StoreFaults::default();
-        let store = faults.mount_wrapper()(STORE_MOUNT, Arc::new(InMemory::new()));
+        let store = faults.fault_injecting_wrapper()(STORE_MOUNT, Arc::new(InMemory::new()));
         let put = async |file: &str| {
             let (began, path) = (Instant::now(), Path::from(file));
             let done = store.put(&path, "a".into()).await;
@@ -198,7 +198,7 @@ mod tests {
     fn the_bucket_has_the_same_speed_and_faults() {
         use s3::S3FaultSource;
         let faults = StoreFaults::default();
-        faults.set_snapshot_time(Duration::from_secs(10));
+        faults.set_snapshot_transfer_time(Duration::from_secs(10));
         assert_eq!(faults.delay("PUT", "/backups/a.db.zst"), Duration::from_secs(10));
         assert_eq!(faults.delay("GET", "/backups/a.json"), Duration::from_millis(100));
         assert_eq!(faults.delay("HEAD", "/backups/a.db"), Duration::ZERO);

@@ -38,7 +38,7 @@ impl StoreObject {
     }
 
     /// Writes this removed object back to its backup store, unless the store now has another object with the same key.
-    pub(crate) fn put_back(&self) {
+    pub(crate) fn restore_if_absent(&self) {
         let content = self.content.clone();
         match &self.store {
             StoreLocation::Volume(files, path) => {
@@ -55,22 +55,23 @@ impl SimPods {
     /// Returns every object in every backup store, oldest first.
     pub fn store_objects(&self) -> Vec<StoreObject> {
         let in_bucket = self.bucket_objects().into_iter().filter_map(|(key, content)| {
-            let modified = self.s3.bucket().modified(&key)?;
+            let modified = self.s3.bucket().last_modified(&key)?;
             let store = StoreLocation::Bucket(self.s3.clone());
             Some(StoreObject { key, content, modified, store })
         });
-        let volumes = self.world.with_api(|api| api.list(&PERSISTENT_VOLUMES, None));
-        let disks =
-            volumes.iter().filter_map(|it| self.runtime.disk(it["metadata"]["name"].as_str()?));
-        let on_volumes = disks.flat_map(|disk| objects_on_volume(&disk.files()));
+        let volumes = self.world.with_api_server_state(|api| api.list(&PERSISTENT_VOLUMES, None));
+        let disks = volumes
+            .iter()
+            .filter_map(|it| self.runtime.persistent_volume_disk(it["metadata"]["name"].as_str()?));
+        let on_volumes = disks.flat_map(|disk| backup_objects_on_volume(&disk.non_etcd_files()));
         let mut objects: Vec<_> = in_bucket.chain(on_volumes).collect();
         objects.sort_by_key(|object| object.modified);
         objects
     }
 }
 
-fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
-    let objects = read_files(files).into_iter().map(|(file, content)| {
+fn backup_objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
+    let objects = read_in_memory_files(files).into_iter().map(|(file, content)| {
         let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
         StoreObject {
             key: file.location.to_string(),
@@ -83,7 +84,7 @@ fn objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
 }
 
 /// Returns the metadata and content of every file in `files`. Not async, because an in-memory store never blocks.
-pub fn read_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
+pub fn read_in_memory_files(files: &InMemory) -> Vec<(ObjectMeta, Bytes)> {
     let read = files.list(None).and_then(async |file| {
         let content = files.get(&file.location).await?.bytes().await?;
         Ok((file, content))
@@ -127,7 +128,7 @@ mod tests {
             let object = pods.store_objects().remove(0);
             object.remove();
             assert_eq!(request(&pods, "GET", "").await, "404");
-            object.put_back();
+            object.restore_if_absent();
             assert_eq!(request(&pods, "GET", "").await, "200");
             pods.store.away.store(true, Relaxed);
             assert_eq!(request(&pods, "GET", "").await, "503");

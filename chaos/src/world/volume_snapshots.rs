@@ -12,7 +12,7 @@ use super::{NAMESPACE, pod_volumes::pod_volume_names};
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// When a volume has more snapshots than this, every second one is dropped.
-const MAX_SNAPSHOTS: usize = 8;
+const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 
 /// Volume snapshots are taken only with at least this many voters. A member rolled back to a log that lists it as the
 /// only voter would elect itself and serve stale data before any operator could act. Two voters are not enough, because
@@ -24,7 +24,7 @@ const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<Disk>>>>);
 
 impl VolumeSnapshots {
-    pub(super) async fn take_periodically(self, world: Kubernetes, runtime: SimRuntime) {
+    pub(super) async fn snapshot_periodically(self, world: Kubernetes, runtime: SimRuntime) {
         loop {
             tokio::time::sleep(SNAPSHOT_INTERVAL).await;
             self.snapshot_all_volumes(&world, &runtime);
@@ -36,7 +36,7 @@ impl VolumeSnapshots {
     }
 
     fn snapshot_all_volumes(&self, world: &Kubernetes, runtime: &SimRuntime) {
-        for pod in world.with_api(|api| api.list(&PODS, Some(NAMESPACE))) {
+        for pod in world.with_api_server_state(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
             let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
             if member.members.iter().filter(|(.., is_learner)| !is_learner).count()
@@ -45,11 +45,11 @@ impl VolumeSnapshots {
                 continue;
             }
             for volume in pod_volume_names(world, text("name")) {
-                let Some(disk) = runtime.disk(&volume) else { continue };
+                let Some(disk) = runtime.persistent_volume_disk(&volume) else { continue };
                 let mut all = self.0.lock();
                 let snapshots = all.entry(volume).or_default();
                 snapshots.push(disk.duplicate());
-                if snapshots.len() > MAX_SNAPSHOTS {
+                if snapshots.len() > MAX_SNAPSHOTS_PER_VOLUME {
                     *snapshots = snapshots.drain(..).step_by(2).collect();
                 }
             }

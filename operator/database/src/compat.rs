@@ -9,6 +9,8 @@ use bytes::Bytes;
 
 pub mod root {
     #[deprecated]
+    pub use crate::HashKvResult as KeyHash;
+    #[deprecated]
     pub use crate::{
         AUTH_BUCKET as AUTH, AUTH_ENABLED_KEY as AUTH_ENABLED, CLUSTER_BUCKET as CLUSTER,
         CLUSTER_VERSION_KEY as CLUSTER_VERSION, DEFAULT_PAGE_SIZE as PAGE,
@@ -71,5 +73,12 @@ impl WriteEvent {
     #[deprecated = "renamed to `to_row`"]
     pub fn row(&self, sub: i64) -> Row {
         self.to_row(sub)
+    }
+}
+
+impl crate::hash::KeyHasher {
+    #[deprecated = "renamed to `add_row`"]
+    pub fn add(&mut self, row: &crate::Row) {
+        self.add_row(row)
     }
 }

@@ -20,7 +20,7 @@ const MAX_KEYS_IN_MEMORY: usize = 1 << 20;
 
 /// The result of etcd's `HashKV` call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyHash {
+pub struct HashKvResult {
     /// The latest revision in the database.
     pub revision: i64,
     /// The revision up to which history is compacted, or -1 before the first compaction.
@@ -42,7 +42,7 @@ impl Default for KeyHasher {
 }
 
 impl KeyHasher {
-    pub fn add(&mut self, row: &Row) {
+    pub fn add_row(&mut self, row: &Row) {
         self.0.update(&row.key);
         self.0.update(&row.value);
     }
@@ -55,18 +55,22 @@ impl KeyHasher {
     }
 }
 
-pub async fn hash_kv(database: &Database) -> Result<KeyHash, ReadError> {
+pub async fn hash_kv(database: &Database) -> Result<HashKvResult, ReadError> {
     hash_kv_with_limit(database, MAX_KEYS_IN_MEMORY).await
 }
 
-async fn hash_kv_with_limit(database: &Database, max_keys: usize) -> Result<KeyHash, ReadError> {
+async fn hash_kv_with_limit(
+    database: &Database,
+    max_keys: usize,
+) -> Result<HashKvResult, ReadError> {
     let compacted = DatabaseMetadata::read(database).await?.compacted;
     let mut kept = RetainedVersions::default();
     if compacted > 0 {
-        kept = RetainedVersions::scan(database, compacted, i64::MAX, max_keys).await?;
+        kept = RetainedVersions::find_in_database(database, compacted, i64::MAX, max_keys).await?;
         if kept.is_empty {
             // If no live key remains, etcd hashes every row that the compaction left.
-            kept = RetainedVersions::scan(database, compacted, compacted, max_keys).await?;
+            kept = RetainedVersions::find_in_database(database, compacted, compacted, max_keys)
+                .await?;
         }
     }
     let (mut hasher, mut revision) = (KeyHasher::default(), 1.max(compacted));
@@ -74,12 +78,12 @@ async fn hash_kv_with_limit(database: &Database, max_keys: usize) -> Result<KeyH
     while let Some(row) = rows.next().await? {
         let at = Revision::from_bytes(&row.key)?.main;
         if at > compacted || kept.contains(number) {
-            hasher.add(&row);
+            hasher.add_row(&row);
         }
         revision = revision.max(at);
         number += 1;
     }
-    Ok(KeyHash { revision, compact_revision: compacted, hash: hasher.finish() })
+    Ok(HashKvResult { revision, compact_revision: compacted, hash: hasher.finish() })
 }
 
 /// A bit set of the rows that survive compaction. A row at or below the compaction revision survives if it is its key's
@@ -91,7 +95,7 @@ struct RetainedVersions {
 }
 
 /// Stands in for the row number of a key version newer than the compacted revision, which compaction never removes.
-const ROW_AFTER_COMPACTION: u64 = u64::MAX;
+const UNCOMPACTED_ROW_MARKER: u64 = u64::MAX;
 
 impl RetainedVersions {
     fn contains(&self, number: u64) -> bool {
@@ -99,7 +103,7 @@ impl RetainedVersions {
         bits.is_some_and(|bits| bits & (1 << (number % 64)) != 0)
     }
 
-    fn set(&mut self, number: u64, to: bool) {
+    fn set_row_retained(&mut self, number: u64, to: bool) {
         let at = (number / 64) as usize;
         if self.bits.len() <= at {
             self.bits.resize(at + 1, 0);
@@ -110,7 +114,7 @@ impl RetainedVersions {
 
     /// Finds the rows that survive compaction at `compacted`: those still the latest version of their key at
     /// `revision`. To bound memory, it reads the file several times, and tracks at most `max_keys` keys each time.
-    async fn scan(
+    async fn find_in_database(
         database: &Database,
         compacted: i64,
         revision: i64,
@@ -129,14 +133,14 @@ impl RetainedVersions {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compacted { ROW_AFTER_COMPACTION } else { number };
+                    let this = if at.main > compacted { UNCOMPACTED_ROW_MARKER } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
-                    if let Some(before) = before.filter(|it| *it != ROW_AFTER_COMPACTION) {
-                        kept.set(before, false);
+                    if let Some(before) = before.filter(|it| *it != UNCOMPACTED_ROW_MARKER) {
+                        kept.set_row_retained(before, false);
                     }
-                    if !at.is_deletion && this != ROW_AFTER_COMPACTION {
-                        kept.set(this, true);
+                    if !at.is_deletion && this != UNCOMPACTED_ROW_MARKER {
+                        kept.set_row_retained(this, true);
                     }
                 }
                 while live.len() > max_keys && until > from {

@@ -20,7 +20,7 @@ pub use crate::schema::{
     FINISHED_COMPACTION_KEY, KEY_BUCKET, KeyValue, LEASE_BUCKET, Lease, META_BUCKET, Revision,
     SCHEDULED_COMPACTION_KEY, WriteEvent,
 };
-pub use hash::{KeyHash, KeyHasher, hash_kv};
+pub use hash::{HashKvResult, KeyHasher, hash_kv};
 pub use pages::{ReadError, Row};
 pub use read::{Bucket, Database, RowCursor};
 pub use rewrite::{

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 pub(super) const PAGE_HEADER_SIZE: usize = 16;
-pub(super) const ELEMENT_SIZE: usize = 16;
+pub(super) const PAGE_ELEMENT_SIZE: usize = 16;
 
 pub(super) const BRANCH_PAGE_FLAG: u16 = 1;
 pub(super) const LEAF_PAGE_FLAG: u16 = 2;
@@ -62,7 +62,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    pub(super) fn overflow_count(head: &[u8]) -> u64 {
+    pub(super) fn overflow_page_count(head: &[u8]) -> u64 {
         u32_at(head, 12).map_or(0, u64::from)
     }
 
@@ -87,7 +87,7 @@ impl Page {
 
     /// Returns the key-value pair at index `at` of this leaf page, and `true` if the value is a nested bbolt bucket.
     pub(super) fn leaf_row(&self, at: usize) -> Result<(Row, bool), ReadError> {
-        let element = PAGE_HEADER_SIZE + at * ELEMENT_SIZE;
+        let element = PAGE_HEADER_SIZE + at * PAGE_ELEMENT_SIZE;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);
         let row = || {
             let from = element.checked_add(usize::try_from(field(1)?).ok()?)?;
@@ -99,7 +99,7 @@ impl Page {
     }
 
     pub(super) fn child_page_number(&self, at: usize) -> Result<u64, ReadError> {
-        let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + at * ELEMENT_SIZE + 8);
+        let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + at * PAGE_ELEMENT_SIZE + 8);
         link.ok_or(ReadError::Page(self.number, "has a child pointer past its end"))
     }
 }
@@ -121,7 +121,7 @@ impl MetaPage {
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let is_valid = u32_at(bytes, 0)? == BBOLT_MAGIC
             && u32_at(bytes, 4)? == FORMAT_VERSION
-            && u64_at(bytes, 56)? == checksum(&bytes[..56]);
+            && u64_at(bytes, 56)? == meta_page_checksum(&bytes[..56]);
         let page_size = u32_at(bytes, 8)?;
         (is_valid && page_size.is_power_of_two() && page_size >= 512).then_some(Self {
             page_size,
@@ -136,14 +136,14 @@ impl MetaPage {
         let mut bytes: Vec<u8> = numbers.iter().flat_map(|it| it.to_le_bytes()).collect();
         let numbers = [self.page, 0, NO_FREE_LIST, self.pages, self.transaction];
         bytes.extend(numbers.iter().flat_map(|it| it.to_le_bytes()));
-        let checksum = checksum(&bytes);
+        let checksum = meta_page_checksum(&bytes);
         bytes.extend_from_slice(&checksum.to_le_bytes());
         bytes
     }
 }
 
 /// Computes the 64-bit FNV-1a hash, which bbolt uses for meta pages.
-fn checksum(bytes: &[u8]) -> u64 {
+fn meta_page_checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     })

@@ -67,9 +67,9 @@ impl Database {
 
     /// Returns all buckets, sorted by name.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
-        let mut rows = self.cursor_at(self.read_page(self.root.page).await?);
+        let mut rows = self.cursor_from_root_page(self.read_page(self.root.page).await?);
         let mut found = Vec::new();
-        while let Some((row, is_bucket)) = rows.next_entry().await? {
+        while let Some((row, is_bucket)) = rows.next_row_with_bucket_flag().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
             let damaged = |what| ReadError::Page(self.root.page, what);
             let page = page.ok_or(damaged("has a root entry that is not a bucket"))?;
@@ -87,7 +87,7 @@ impl Database {
             0 => Page::new(0, bucket.inline.clone())?,
             page => self.read_page(page).await?,
         };
-        Ok(self.cursor_at(page))
+        Ok(self.cursor_from_root_page(page))
     }
 
     /// Returns a cursor over the rows of the named bucket. It is empty if the bucket does not exist.
@@ -99,7 +99,7 @@ impl Database {
         }
     }
 
-    fn cursor_at(&self, page: Page) -> RowCursor<'_> {
+    fn cursor_from_root_page(&self, page: Page) -> RowCursor<'_> {
         let levels = vec![CursorLevel { page, next: 0, ahead: VecDeque::new() }];
         RowCursor { database: self, levels, last: None }
     }
@@ -122,7 +122,7 @@ impl Database {
 
     /// Parses page number `page`. `first` is its first block; its overflow pages, if any, are fetched here.
     async fn read_with_overflow(&self, page: u64, first: Bytes) -> Result<Page, ReadError> {
-        let more = Page::overflow_count(&first);
+        let more = Page::overflow_page_count(&first);
         if more == 0 {
             return Page::new(page, first);
         }
@@ -154,13 +154,13 @@ struct CursorLevel {
 impl RowCursor<'_> {
     /// Returns the next row, or `None` at the end of the bucket.
     pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
-        match self.next_entry().await? {
+        match self.next_row_with_bucket_flag().await? {
             Some((_, true)) => Err(ReadError::Page(0, "has a nested bucket")),
             entry => Ok(entry.map(|(row, _)| row)),
         }
     }
 
-    async fn next_entry(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
+    async fn next_row_with_bucket_flag(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
         loop {
             let depth = self.levels.len();
             let Some(level) = self.levels.last_mut() else { return Ok(None) };

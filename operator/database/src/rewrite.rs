@@ -30,7 +30,7 @@ const MAX_TRACKED_LEASES: usize = 4 << 20;
 
 /// Keeps revisions from going backwards if a wrong clock gives a `RewriteOptions::begin_at` that is not above the last
 /// revision. The restored cluster then starts this far above the last revision instead.
-const REVISION_BUMP: i64 = 1_000_000_000;
+const FALLBACK_REVISION_INCREASE: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -261,7 +261,7 @@ impl Rewriter<'_> {
         Ok(live)
     }
 
-    fn should_copy(&self, row: &Row) -> Result<bool, ReadError> {
+    fn survives_compaction(&self, row: &Row) -> Result<bool, ReadError> {
         let at = Revision::from_bytes(&row.key)?;
         let Some((_, live)) = self.live.as_ref().filter(|(compacted, _)| at.main <= *compacted)
         else {
@@ -326,7 +326,7 @@ impl Rewriter<'_> {
                 }
             }
             last = last.max(at);
-            if self.should_copy(&row)? {
+            if self.survives_compaction(&row)? {
                 pages.write_row(row).await?;
             }
         }
@@ -341,7 +341,11 @@ impl Rewriter<'_> {
             });
         }
         if let Some(begin_at) = self.edit.begin_at {
-            last = if begin_at > last { begin_at } else { last.saturating_add(REVISION_BUMP) };
+            last = if begin_at > last {
+                begin_at
+            } else {
+                last.saturating_add(FALLBACK_REVISION_INCREASE)
+            };
             let (key, value) = (revision_from_main(last).to_bytes(), Bytes::new());
             pages.write_row(Row { key, value }).await?;
         }
@@ -372,7 +376,7 @@ impl Rewriter<'_> {
                         continue;
                     }
                     last = at;
-                    if self.should_copy(&row)? {
+                    if self.survives_compaction(&row)? {
                         let lease = KeyAndLease::from_row(&row)?.lease;
                         track_lease(leases, lease, to)?;
                         if let Some(granted) = granted.get(&lease) {

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::pages::{
-    BRANCH_PAGE_FLAG, BUCKET_LEAF_FLAG, ELEMENT_SIZE, LEAF_PAGE_FLAG, META_PAGE_FLAG, MetaPage,
-    PAGE_HEADER_SIZE,
+    BRANCH_PAGE_FLAG, BUCKET_LEAF_FLAG, LEAF_PAGE_FLAG, META_PAGE_FLAG, MetaPage,
+    PAGE_ELEMENT_SIZE, PAGE_HEADER_SIZE,
 };
 
 /// The page size in bytes for new files.
@@ -31,32 +31,32 @@ pub struct DatabaseWriter {
 
 #[derive(Debug, Default)]
 struct PendingNode {
-    items: Vec<NodeItem>,
+    items: Vec<BTreeNodeEntry>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct NodeItem {
+struct BTreeNodeEntry {
     key: Bytes,
-    what: ItemValue,
+    what: NodeItemPayload,
 }
 
 #[derive(Debug)]
-enum ItemValue {
+enum NodeItemPayload {
     Row(Bytes),
     Bucket(u64),
     /// The page number of a child of a branch page.
     Page(u64),
 }
 
-impl NodeItem {
+impl BTreeNodeEntry {
     fn encoded_len(&self) -> usize {
         let value = match &self.what {
-            ItemValue::Row(value) => value.len(),
-            ItemValue::Bucket(_) => 16,
-            ItemValue::Page(_) => 0,
+            NodeItemPayload::Row(value) => value.len(),
+            NodeItemPayload::Bucket(_) => 16,
+            NodeItemPayload::Page(_) => 0,
         };
-        ELEMENT_SIZE + self.key.len() + value
+        PAGE_ELEMENT_SIZE + self.key.len() + value
     }
 }
 
@@ -74,8 +74,8 @@ impl DatabaseWriter {
 
     /// Adds a row to the current bucket. Keys must be in ascending order.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let (key, what) = (key.into(), ItemValue::Row(value.into()));
-        self.push_item(0, NodeItem { key, what });
+        let (key, what) = (key.into(), NodeItemPayload::Row(value.into()));
+        self.push_item(0, BTreeNodeEntry { key, what });
     }
 
     /// Finishes the current bucket and gives it `name`. The next row starts a new bucket.
@@ -99,8 +99,8 @@ impl DatabaseWriter {
     #[must_use]
     pub fn finish(mut self) -> (Bytes, Bytes) {
         for (key, page) in std::mem::take(&mut self.buckets) {
-            let what = ItemValue::Bucket(page);
-            self.push_item(0, NodeItem { key, what });
+            let what = NodeItemPayload::Bucket(page);
+            self.push_item(0, BTreeNodeEntry { key, what });
         }
         let page = self.finish_tree();
         let pages = self.next;
@@ -112,7 +112,7 @@ impl DatabaseWriter {
         (last, self.take_pages())
     }
 
-    fn push_item(&mut self, level: usize, item: NodeItem) {
+    fn push_item(&mut self, level: usize, item: BTreeNodeEntry) {
         if self.levels.len() == level {
             self.levels.push(PendingNode::default());
         }
@@ -142,7 +142,7 @@ impl DatabaseWriter {
         }
     }
 
-    fn append_to_node(&mut self, level: usize, item: NodeItem) {
+    fn append_to_node(&mut self, level: usize, item: BTreeNodeEntry) {
         let node = &mut self.levels[level];
         node.bytes += item.encoded_len();
         node.items.push(item);
@@ -151,8 +151,8 @@ impl DatabaseWriter {
     fn flush_node(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
         let key = node.items.first().map(|it| it.key.clone()).unwrap_or_default();
-        let what = ItemValue::Page(self.write_node(&node));
-        self.push_item(level + 1, NodeItem { key, what });
+        let what = NodeItemPayload::Page(self.write_node(&node));
+        self.push_item(level + 1, BTreeNodeEntry { key, what });
     }
 
     /// Writes the remaining nodes of the current tree and returns its root page number.
@@ -167,30 +167,33 @@ impl DatabaseWriter {
     }
 
     fn write_node(&mut self, node: &PendingNode) -> u64 {
-        let is_branch =
-            matches!(node.items.first(), Some(NodeItem { what: ItemValue::Page(_), .. }));
+        let is_branch = matches!(
+            node.items.first(),
+            Some(BTreeNodeEntry { what: NodeItemPayload::Page(_), .. })
+        );
         let mut content = Vec::with_capacity(node.bytes);
-        let mut data = node.items.len() * ELEMENT_SIZE;
+        let mut data = node.items.len() * PAGE_ELEMENT_SIZE;
         for (at, item) in node.items.iter().enumerate() {
             // The offset is relative to the element's own position.
-            let (offset, key) = (len_to_u32(data - at * ELEMENT_SIZE), len_to_u32(item.key.len()));
+            let (offset, key) =
+                (len_to_u32(data - at * PAGE_ELEMENT_SIZE), len_to_u32(item.key.len()));
             let fields = match &item.what {
-                ItemValue::Row(value) => [0, offset, key, len_to_u32(value.len())],
-                ItemValue::Bucket(_) => [BUCKET_LEAF_FLAG, offset, key, 16],
-                ItemValue::Page(page) => [offset, key, *page as u32, (page >> 32) as u32],
+                NodeItemPayload::Row(value) => [0, offset, key, len_to_u32(value.len())],
+                NodeItemPayload::Bucket(_) => [BUCKET_LEAF_FLAG, offset, key, 16],
+                NodeItemPayload::Page(page) => [offset, key, *page as u32, (page >> 32) as u32],
             };
             content.extend(fields.iter().flat_map(|it| it.to_le_bytes()));
-            data += item.encoded_len() - ELEMENT_SIZE;
+            data += item.encoded_len() - PAGE_ELEMENT_SIZE;
         }
         for item in &node.items {
             content.extend_from_slice(&item.key);
             match &item.what {
-                ItemValue::Row(value) => content.extend_from_slice(value),
-                ItemValue::Bucket(page) => {
+                NodeItemPayload::Row(value) => content.extend_from_slice(value),
+                NodeItemPayload::Bucket(page) => {
                     content.extend_from_slice(&page.to_le_bytes());
                     content.extend_from_slice(&[0; 8]);
                 }
-                ItemValue::Page(_) => {}
+                NodeItemPayload::Page(_) => {}
             }
         }
         let (page, kind) = (self.next, if is_branch { BRANCH_PAGE_FLAG } else { LEAF_PAGE_FLAG });

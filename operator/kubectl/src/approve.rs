@@ -12,7 +12,7 @@ use operator::{
 
 pub use crate::compat::approve::*;
 use crate::{
-    PluginError, Session, reject,
+    PluginError, Session, fail_with_message,
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
 };
 
@@ -33,7 +33,7 @@ pub struct ApprovalRequest {
 #[must_use]
 pub fn pending_approvals(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     if status.pending_approvals.is_empty() {
-        return approvals_from_messages(status);
+        return approvals_from_conditions(status);
     }
     let offer = |PendingApproval { annotation, value, reason }: &PendingApproval| {
         let mut conditions = status.conditions.iter();
@@ -51,7 +51,7 @@ pub fn pending_approvals(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
 }
 
 /// Parses pending approvals from condition messages. Used if the operator or CRD lacks `status.pendingApprovals`.
-fn approvals_from_messages(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
+fn approvals_from_conditions(status: &EtcdClusterStatus) -> Vec<ApprovalRequest> {
     let mut offers: Vec<ApprovalRequest> = Vec::new();
     for condition in &status.conditions {
         let message = &condition.message;
@@ -112,13 +112,13 @@ pub async fn approve_with_confirmation(
     let Some(action) = action else { return Ok(format_approvals(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == action) else {
         let listed = format_approvals(session, name, &offers);
-        return reject(format!("{name} has no pending approval {action}: {listed}"));
+        return fail_with_message(format!("{name} has no pending approval {action}: {listed}"));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!("{details}\nApproving {action} for {name} in {namespace} can lose writes");
     if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved; confirm at the prompt, or pass --yes");
-        return reject(why);
+        return fail_with_message(why);
     }
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();
     let value = &offer.value.clone().unwrap_or_else(now);
@@ -127,7 +127,7 @@ pub async fn approve_with_confirmation(
     } else {
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }
-    let status = session.format_command("status", name);
+    let status = session.format_plugin_command("status", name);
     Ok(format!("{action} is approved for {name}. Run {status} to follow the progress\n"))
 }
 
@@ -141,7 +141,7 @@ fn format_approvals(session: &Session, name: &str, offers: &[ApprovalRequest]) -
             let _ = writeln!(text, "{}", offer.says);
             previous = &offer.says;
         }
-        let command = session.format_command("approve", &format!("{name} {}", offer.word));
+        let command = session.format_plugin_command("approve", &format!("{name} {}", offer.word));
         let _ = writeln!(text, "  {command}");
     }
     text

@@ -13,11 +13,11 @@ use kube::{
 };
 use operator::{
     api::{BackupPhase, ClusterReference, EtcdBackup, EtcdBackupStatus},
-    error::error_chain,
+    error::error_chain_to_string,
 };
 use serde_json::json;
 
-use crate::{PluginError, Session, io_error, kube_error, reject};
+use crate::{PluginError, Session, fail_with_message, map_io_error, map_kube_error};
 
 /// Creates an EtcdBackup in the cluster's configured backup store and waits for it to finish.
 ///
@@ -30,12 +30,12 @@ pub async fn backup(
 ) -> Result<(), PluginError> {
     let cluster = session.get_cluster(name).await?;
     if cluster.spec.backup.is_none() {
-        return reject(format!(
+        return fail_with_message(format!(
             "{name} has no backup store: set spec.backup.store (`kubectl explain \
              etcdcluster.spec.backup.store`)"
         ));
     }
-    let backups = session.api::<EtcdBackup>();
+    let backups = session.namespaced_api::<EtcdBackup>();
     let request = json!({
         "apiVersion": "etcd.etcd.io/v1alpha1",
         "kind": "EtcdBackup",
@@ -45,13 +45,13 @@ pub async fn backup(
     let failed = |error: serde_json::Error| PluginError::Refused(error.to_string());
     let request: EtcdBackup = serde_json::from_value(request).map_err(failed)?;
     let created = backups.create(&PostParams::default(), &request).await;
-    let created = created.map_err(kube_error("create an EtcdBackup"))?.name_any();
-    let mut print = |text: &str| writeln!(out, "{text}").map_err(io_error("print"));
+    let created = created.map_err(map_kube_error("create an EtcdBackup"))?.name_any();
+    let mut print = |text: &str| writeln!(out, "{text}").map_err(map_io_error("print"));
     print(&format!("created EtcdBackup {created}; the backup continues even if you stop waiting"))?;
     let status = wait_for_backup(backups, &created, &mut print).await?;
     if status.phase == BackupPhase::Failed {
         let why = status.message.unwrap_or_default();
-        return reject(format!("EtcdBackup {created} failed: {why}"));
+        return fail_with_message(format!("EtcdBackup {created} failed: {why}"));
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();
@@ -69,14 +69,14 @@ async fn wait_for_backup(
     let mut last_message = None;
     loop {
         let change = match changes.next().await {
-            Some(Err(failure)) if !is_permanent_error(&failure) => continue,
+            Some(Err(failure)) if !is_permanent_watch_error(&failure) => continue,
             change => change.transpose().map_err(|failure| {
-                let why = error_chain(&failure);
+                let why = error_chain_to_string(&failure);
                 PluginError::Refused(format!("failed to watch EtcdBackup {name}: {why}"))
             })?,
         };
         let Some(Some(backup)) = change else {
-            return reject(format!("EtcdBackup {name} was deleted"));
+            return fail_with_message(format!("EtcdBackup {name} was deleted"));
         };
         let status = backup.status.unwrap_or_default();
         if status.phase.is_final() {
@@ -89,7 +89,7 @@ async fn wait_for_backup(
     }
 }
 
-pub(crate) fn is_permanent_error(failure: &watcher::Error) -> bool {
+pub(crate) fn is_permanent_watch_error(failure: &watcher::Error) -> bool {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match failure {
         WatchError(status) => [403, 404].contains(&status.code),

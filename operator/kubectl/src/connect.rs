@@ -20,14 +20,14 @@ use kube::{
 };
 use operator::{
     Backend,
-    error::error_chain,
+    error::error_chain_to_string,
     manager::{client, server_clock::ServerClock},
 };
 use tokio::time::timeout;
 use tower::{BoxError, util::MapFutureLayer};
 
 pub use crate::compat::connect::*;
-use crate::{PluginError, Session, port_forward::PortForwarder, reject};
+use crate::{PluginError, Session, fail_with_message, port_forward::PortForwarder};
 
 /// Connection options from the command line.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError
     }
     let namespace = options.namespace.unwrap_or_else(|| config.default_namespace.clone());
     let clock = ServerClock::default();
-    let kube = ClientBuilder::try_from(config).map_err(|failure| no_cluster_error(&failure))?;
+    let kube = ClientBuilder::try_from(config).map_err(|failure| client_config_error(&failure))?;
     let limit = options.request_timeout;
     let kube = kube
         .with_layer(&MapFutureLayer::new(move |response| with_timeout(limit, response)))
@@ -79,8 +79,8 @@ pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError
     Ok(Session { backend, domain: options.cluster_domain, namespace, context: options.context })
 }
 
-fn no_cluster_error(failure: &(dyn Error + 'static)) -> PluginError {
-    let why = error_chain(failure);
+fn client_config_error(failure: &(dyn Error + 'static)) -> PluginError {
+    let why = error_chain_to_string(failure);
     PluginError::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
 }
 
@@ -104,7 +104,7 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
     }
     if user.impersonate.is_none() {
         let why = "--as-group needs a Kubernetes user: add --as, or --kube-as after `shell`";
-        return reject(why);
+        return fail_with_message(why);
     }
     user.impersonate_groups = Some(options.impersonate_groups.clone());
     Ok(())
@@ -113,18 +113,18 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
 async fn load_client_config(options: &ConnectOptions) -> Result<Config, PluginError> {
     use KubeconfigError::{ParseNoProxy, ParseProxyUrl};
     let kubeconfig = load_kubeconfig(options.kubeconfig.as_ref());
-    let Some(read) = kubeconfig.map_err(|it| no_cluster_error(&it))? else {
-        return Config::incluster().map_err(|it| no_cluster_error(&it));
+    let Some(read) = kubeconfig.map_err(|it| client_config_error(&it))? else {
+        return Config::incluster().map_err(|it| client_config_error(&it));
     };
     let selection = KubeConfigOptions { context: options.context.clone(), ..Default::default() };
     let loaded = Config::from_custom_kubeconfig(read.clone(), &selection).await;
-    let entries = selected_context(&read, options.context.as_deref());
+    let entries = find_context_and_cluster(&read, options.context.as_deref());
     let mut config = match (loaded, entries) {
         (Err(ParseNoProxy(_) | ParseProxyUrl(_)), Some((context, cluster))) => {
             let config = fallback::config_without_proxy(&read, context, cluster);
-            config.map_err(|it| no_cluster_error(&it))?
+            config.map_err(|it| client_config_error(&it))?
         }
-        (loaded, _) => loaded.map_err(|it| no_cluster_error(&it))?,
+        (loaded, _) => loaded.map_err(|it| client_config_error(&it))?,
     };
     let own_proxy = entries.and_then(|(_, it)| it.proxy_url.clone()).filter(|it| !it.is_empty());
     // kube matches NO_PROXY against the proxy instead of the server, so its choice is replaced.
@@ -178,7 +178,7 @@ fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
     Ok(read)
 }
 
-fn selected_context<'a>(
+fn find_context_and_cluster<'a>(
     read: &'a Kubeconfig,
     context: Option<&str>,
 ) -> Option<(&'a Context, &'a Cluster)> {

@@ -47,7 +47,7 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
 
 /// Defines `--kube-as`. In the `shell` command, `--as` names an etcd user, so Kubernetes impersonation needs another
 /// flag. Reusing the global `--as` flag's clap ID replaces that flag, and stores the value in [`ConnectFlags`].
-fn kube_as_arg() -> Arg {
+fn kube_impersonation_flag() -> Arg {
     Arg::new("impersonate")
         .long("kube-as")
         .value_name("USER")
@@ -140,7 +140,7 @@ pub(crate) enum Command {
     },
     /// Open a shell with etcdctl configured for the cluster, or run one command: kubectl etcd shell demo -- etcdctl get
     /// / --prefix
-    #[command(arg = kube_as_arg())]
+    #[command(arg = kube_impersonation_flag())]
     Shell {
         /// Name of the EtcdCluster.
         #[arg(value_parser = parse_cluster_name)]

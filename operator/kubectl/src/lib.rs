@@ -32,7 +32,7 @@ use kube::{
 use operator::{Backend, EtcdCluster, cluster::identity::CLUSTER_UID_LABEL};
 use serde_json::json;
 
-const MEMBER_SELECTOR: &str = "app.kubernetes.io/name=etcd";
+const MEMBER_LABEL_SELECTOR: &str = "app.kubernetes.io/name=etcd";
 
 #[derive(Debug, thiserror::Error)]
 pub enum PluginError {
@@ -60,15 +60,15 @@ pub enum PluginError {
     Refused(String),
 }
 
-pub(crate) fn kube_error(what: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
+pub(crate) fn map_kube_error(what: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
     move |source| PluginError::Kubernetes { what: what.into(), source }
 }
 
-pub(crate) fn io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> PluginError {
+pub(crate) fn map_io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> PluginError {
     move |source| PluginError::Here { what: what.into(), source }
 }
 
-pub(crate) fn reject<T>(why: impl Into<String>) -> Result<T, PluginError> {
+pub(crate) fn fail_with_message<T>(why: impl Into<String>) -> Result<T, PluginError> {
     Err(PluginError::Refused(why.into()))
 }
 
@@ -91,16 +91,16 @@ pub struct Session {
 
 impl Session {
     pub async fn get_cluster(&self, name: &str) -> Result<EtcdCluster, PluginError> {
-        let found = self.api::<EtcdCluster>().get_opt(name).await;
-        let found = found.map_err(kube_error(format!("read EtcdCluster {name}")))?;
+        let found = self.namespaced_api::<EtcdCluster>().get_opt(name).await;
+        let found = found.map_err(map_kube_error(format!("read EtcdCluster {name}")))?;
         let Some(cluster) = found else { return Err(self.missing_cluster_error(name).await) };
         Ok(cluster)
     }
 
     /// Builds the error for a missing cluster. It lists any PVCs that a deleted cluster of that name left behind.
     async fn missing_cluster_error(&self, name: &str) -> PluginError {
-        let of_cluster = format!("{MEMBER_SELECTOR},app.kubernetes.io/instance={name}");
-        let claims = self.api::<PersistentVolumeClaim>();
+        let of_cluster = format!("{MEMBER_LABEL_SELECTOR},app.kubernetes.io/instance={name}");
+        let claims = self.namespaced_api::<PersistentVolumeClaim>();
         let kept = claims.list(&ListParams::default().labels(&of_cluster)).await;
         let kept: Vec<String> =
             kept.into_iter().flat_map(|list| list.items).map(|it| it.name_any()).collect();
@@ -122,19 +122,19 @@ impl Session {
         value: Option<&str>,
     ) -> Result<EtcdCluster, PluginError> {
         let patch = json!({"metadata": {"annotations": {annotation: value}}});
-        let api = self.api::<EtcdCluster>();
+        let api = self.namespaced_api::<EtcdCluster>();
         let written = api.patch(name, &plugin_patch_params(), &Patch::Merge(patch)).await;
-        written.map_err(kube_error(format!("annotate EtcdCluster {name}")))
+        written.map_err(map_kube_error(format!("annotate EtcdCluster {name}")))
     }
 
     /// Formats a `kubectl etcd` command with the namespace and any `--context`, so that it can be pasted as is.
-    pub(crate) fn format_command(&self, verb: &str, arguments: &str) -> String {
+    pub(crate) fn format_plugin_command(&self, verb: &str, arguments: &str) -> String {
         let context = self.context.as_ref().map(|it| format!(" --context {it}"));
         let (namespace, context) = (&self.namespace, context.unwrap_or_default());
         format!("`kubectl etcd {verb} {arguments} -n {namespace}{context}`")
     }
 
-    pub(crate) fn api<K>(&self) -> Api<K>
+    pub(crate) fn namespaced_api<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
@@ -143,11 +143,12 @@ impl Session {
 
     pub(crate) async fn member_pods(&self, cluster: &EtcdCluster) -> Result<Vec<Pod>, PluginError> {
         let uid = cluster.uid().unwrap_or_default();
-        let members =
-            ListParams::default().labels(&format!("{CLUSTER_UID_LABEL}={uid},{MEMBER_SELECTOR}"));
-        let found = self.api::<Pod>().list(&members).await;
-        let mut pods =
-            found.map_err(kube_error(format!("list the pods of {}", cluster.name_any())))?.items;
+        let members = ListParams::default()
+            .labels(&format!("{CLUSTER_UID_LABEL}={uid},{MEMBER_LABEL_SELECTOR}"));
+        let found = self.namespaced_api::<Pod>().list(&members).await;
+        let mut pods = found
+            .map_err(map_kube_error(format!("list the pods of {}", cluster.name_any())))?
+            .items;
         // Seed pods have the members' labels.
         pods.retain(|pod| !pod.name_any().ends_with("-seed"));
         Ok(pods)

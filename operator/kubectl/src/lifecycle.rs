@@ -9,7 +9,10 @@ use operator::{
 };
 use serde_json::json;
 
-use crate::{PluginError, Session, annotate_if_unchanged, kube_error, plugin_patch_params, reject};
+use crate::{
+    PluginError, Session, annotate_if_unchanged, fail_with_message, map_kube_error,
+    plugin_patch_params,
+};
 
 /// How often `fence` tries to write its annotation. A write fails if the operator updates the status at the same time.
 const MAX_FENCE_ATTEMPTS: usize = 10;
@@ -20,7 +23,7 @@ const MAX_FENCE_ATTEMPTS: usize = 10;
 /// Fails if the annotation cannot be written.
 pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError> {
     session.annotate(name, PAUSED_ANNOTATION, Some("true")).await?;
-    let resume = session.format_command("resume", name);
+    let resume = session.format_plugin_command("resume", name);
     Ok(format!(
         "{name} is paused: the operator will not repair it or renew its certificates. To \
          resume, run {resume}\n"
@@ -48,14 +51,15 @@ pub async fn fence(
 ) -> Result<String, PluginError> {
     for _ in 0..MAX_FENCE_ATTEMPTS {
         let cluster = session.get_cluster(name).await?;
-        let (member, fenced) = new_fence_annotation(&cluster, member, stop)?;
-        let (api, value) = (session.api(), Some(fenced.as_str()).filter(|it| !it.is_empty()));
+        let (member, fenced) = updated_fence_annotation(&cluster, member, stop)?;
+        let (api, value) =
+            (session.namespaced_api(), Some(fenced.as_str()).filter(|it| !it.is_empty()));
         let written = annotate_if_unchanged(&api, &cluster, FENCED_ANNOTATION, value).await;
-        if !written.map_err(kube_error(format!("annotate EtcdCluster {name}")))? {
+        if !written.map_err(map_kube_error(format!("annotate EtcdCluster {name}")))? {
             continue;
         }
-        let later = note_if_paused(&cluster);
-        let unfence = session.format_command("unfence", &format!("{name} {member}"));
+        let later = paused_message_suffix(&cluster);
+        let unfence = session.format_plugin_command("unfence", &format!("{name} {member}"));
         return Ok(match stop {
             true => format!(
                 "{member} will stop as soon as the cluster can tolerate it{later}; its pod and \
@@ -64,11 +68,13 @@ pub async fn fence(
             false => format!("{member} will start again{later}\n"),
         });
     }
-    reject(format!("every update of EtcdCluster {name} conflicted with another write; try again"))
+    fail_with_message(format!(
+        "every update of EtcdCluster {name} conflicted with another write; try again"
+    ))
 }
 
 /// Returns `member`'s full name and the new list of fenced members, which includes `member` only if `stop` is true.
-fn new_fence_annotation(
+fn updated_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,
     stop: bool,
@@ -94,7 +100,7 @@ fn new_fence_annotation(
     Ok((member, fenced.join(",")))
 }
 
-fn note_if_paused(cluster: &EtcdCluster) -> &'static str {
+fn paused_message_suffix(cluster: &EtcdCluster) -> &'static str {
     if cluster.is_paused() { ", once the cluster is resumed" } else { "" }
 }
 
@@ -122,7 +128,7 @@ pub async fn restart(
     member: Option<&str>,
 ) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
-    let pods = session.api::<Pod>();
+    let pods = session.namespaced_api::<Pod>();
     let found = session.member_pods(&cluster).await?;
     let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -133,9 +139,9 @@ pub async fn restart(
     let patch = Patch::Merge(json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}}));
     for pod in &asked {
         let written = pods.patch(pod, &plugin_patch_params(), &patch).await;
-        written.map_err(kube_error(format!("annotate pod {pod}")))?;
+        written.map_err(map_kube_error(format!("annotate pod {pod}")))?;
     }
-    let later = note_if_paused(&cluster);
+    let later = paused_message_suffix(&cluster);
     Ok(match asked.as_slice() {
         [] => format!("{name} has no pods to restart\n"),
         [one] => format!("{one} will restart as soon as the cluster can tolerate it{later}\n"),

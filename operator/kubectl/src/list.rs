@@ -9,8 +9,8 @@ use serde_json::json;
 
 pub use crate::compat::list::*;
 use crate::{
-    MEMBER_SELECTOR, PluginError, Session, kube_error, reject, status::problem_conditions,
-    table::format_table,
+    MEMBER_LABEL_SELECTOR, PluginError, Session, fail_with_message, map_kube_error,
+    status::problem_conditions, table::format_table,
 };
 
 /// Returns a table of the clusters in the session's namespace, or in all namespaces.
@@ -24,7 +24,8 @@ pub async fn list_as_table(session: &Session, everywhere: bool) -> Result<String
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
     let ready = count_ready_pods(session, everywhere).await;
-    let mut rows: Vec<_> = found.iter().map(|it| cluster_row(it, ready.as_ref())).collect();
+    let mut rows: Vec<_> =
+        found.iter().map(|it| cluster_health_and_table_row(it, ready.as_ref())).collect();
     rows.sort();
     let rows: Vec<_> = rows.into_iter().map(|(_, cells)| cells).collect();
     Ok(format_table(["NAMESPACE", "NAME", "PHASE", "READY", "VERSION", "HEALTH", "MESSAGE"], &rows))
@@ -48,14 +49,15 @@ async fn list_clusters(
     everywhere: bool,
 ) -> Result<Vec<EtcdCluster>, PluginError> {
     let client = session.backend.kube.clone();
-    let clusters = if everywhere { Api::<EtcdCluster>::all(client) } else { session.api() };
+    let clusters =
+        if everywhere { Api::<EtcdCluster>::all(client) } else { session.namespaced_api() };
     let found = match clusters.list(&ListParams::default()).await {
         Err(kube::Error::Api(error)) if error.code == 404 => {
             let why = "the EtcdCluster CRD was not found: the operator is not installed in this \
                  Kubernetes cluster";
-            return reject(why);
+            return fail_with_message(why);
         }
-        found => found.map_err(kube_error("list EtcdClusters"))?,
+        found => found.map_err(map_kube_error("list EtcdClusters"))?,
     };
     Ok(found.items)
 }
@@ -63,8 +65,8 @@ async fn list_clusters(
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
 async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<String, u32>> {
     let client = session.backend.kube.clone();
-    let pods = if everywhere { Api::<Pod>::all(client) } else { session.api() };
-    let members = ListParams::default().labels(MEMBER_SELECTOR);
+    let pods = if everywhere { Api::<Pod>::all(client) } else { session.namespaced_api() };
+    let members = ListParams::default().labels(MEMBER_LABEL_SELECTOR);
     let mut ready: BTreeMap<String, u32> = BTreeMap::new();
     for pod in pods.list(&members).await.ok()? {
         let conditions = pod.status.iter().flat_map(|it| it.conditions.iter().flatten());
@@ -77,7 +79,7 @@ async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMa
 }
 
 /// Returns `(is_healthy, cells)` for the cluster's table row. The flag lets the caller sort unhealthy clusters first.
-fn cluster_row(
+fn cluster_health_and_table_row(
     cluster: &EtcdCluster,
     ready: Option<&BTreeMap<String, u32>>,
 ) -> (bool, [String; 7]) {

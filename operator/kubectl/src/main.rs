@@ -19,7 +19,7 @@ use kubectl_etcd::{
     shell::{ShellOptions, run_shell},
     status,
 };
-use operator::error::error_chain;
+use operator::error::error_chain_to_string;
 
 use flags::{Cli, Command};
 
@@ -32,7 +32,7 @@ async fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            print_to_stderr(&format!("error: {}", error_chain(&failure)));
+            print_to_stderr(&format!("error: {}", error_chain_to_string(&failure)));
             ExitCode::FAILURE
         }
     }

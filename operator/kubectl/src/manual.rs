@@ -13,8 +13,8 @@ const RUNBOOKS: [(&str, &str); 5] = [
 ];
 
 /// The URL of the project's repository, for links in runbooks. Empty unless this is a published release.
-const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+const REPOSITORY_URL: &str = env!("CARGO_PKG_REPOSITORY");
+const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Returns the runbook section for a condition reason or alert name, ignoring case.
 ///
@@ -22,9 +22,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Fails if no section matches. The error lists the known names.
 pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     let found = runbook_sections()
-        .find(|text| section_keywords(text).any(|it| it.eq_ignore_ascii_case(name)));
+        .find(|text| section_reasons_and_alerts(text).any(|it| it.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {
-        let mut all: Vec<&str> = runbook_sections().flat_map(section_keywords).collect();
+        let mut all: Vec<&str> = runbook_sections().flat_map(section_reasons_and_alerts).collect();
         all.sort_unstable();
         let all = all.join(", ");
         PluginError::Refused(format!(
@@ -37,10 +37,10 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
 /// paths in the repository.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
-    let root = if REPOSITORY.is_empty() {
+    let root = if REPOSITORY_URL.is_empty() {
         String::new()
     } else {
-        format!("{REPOSITORY}/blob/v{VERSION}/")
+        format!("{REPOSITORY_URL}/blob/v{PLUGIN_VERSION}/")
     };
     let (page, _) =
         RUNBOOKS.iter().find(|(_, text)| text.contains(section)).unwrap_or(&RUNBOOKS[0]);
@@ -63,7 +63,7 @@ pub fn with_absolute_links(section: &str) -> String {
 /// Whether a runbook has a section for `name`, which is a condition reason or an alert name.
 #[must_use]
 pub fn has_section(name: &str) -> bool {
-    runbook_sections().any(|text| section_keywords(text).any(|it| it == name))
+    runbook_sections().any(|text| section_reasons_and_alerts(text).any(|it| it == name))
 }
 
 fn runbook_sections() -> impl Iterator<Item = &'static str> {
@@ -71,7 +71,7 @@ fn runbook_sections() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the reasons and alert names in a section's "Reasons and alerts" paragraph.
-fn section_keywords(section: &'static str) -> impl Iterator<Item = &'static str> {
+fn section_reasons_and_alerts(section: &'static str) -> impl Iterator<Item = &'static str> {
     let paragraph = section.split_once("\n\nReasons and alerts: ").map_or("", |(_, rest)| rest);
     let paragraph = paragraph.split("\n\n").next().unwrap_or_default();
     paragraph.split('`').skip(1).step_by(2)

@@ -27,11 +27,11 @@ pub(crate) async fn format_member_table(session: &Session, cluster: &EtcdCluster
     let nodes: BTreeMap<String, String> =
         pods.into_iter().filter_map(|pod| Some((pod.name_any(), pod.spec?.node_name?))).collect();
     let rows: Vec<_> =
-        members.iter().map(|member| member_row(member, nodes.get(&member.name))).collect();
+        members.iter().map(|member| member_table_row(member, nodes.get(&member.name))).collect();
     format_table(["NAME", "ID", "ROLE", "HEALTHY", "VERSION", "DB SIZE", "NODE", "MESSAGE"], &rows)
 }
 
-fn member_row(member: &MemberStatus, node: Option<&String>) -> [String; 8] {
+fn member_table_row(member: &MemberStatus, node: Option<&String>) -> [String; 8] {
     [
         member.name.clone(),
         member.id.clone(),

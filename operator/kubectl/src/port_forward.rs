@@ -13,7 +13,7 @@ use kube::{Api, ResourceExt, api::ListParams};
 use operator::{
     Dial,
     backend::{BoxFuture, CONNECT_TIMEOUT, http_get, http_get::HttpGetError, member_endpoint},
-    error::error_chain,
+    error::error_chain_to_string,
     tls::TlsClient,
 };
 use tokio::{
@@ -23,7 +23,7 @@ use tokio::{
 };
 use tower::service_fn;
 
-use crate::MEMBER_SELECTOR;
+use crate::MEMBER_LABEL_SELECTOR;
 
 pub use stream::ForwardedStream;
 
@@ -52,7 +52,7 @@ impl PortForwarder {
         let opened = timeout(PORT_FORWARD_TIMEOUT, self.pods.portforward(pod, &[port])).await;
         let opened = opened.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         let mut opened = opened.map_err(|failure| {
-            let why = error_chain(&failure);
+            let why = error_chain_to_string(&failure);
             io::Error::other(format!("failed to forward port {port} of {pod}: {why}"))
         })?;
         let parts = opened.take_stream(port).zip(opened.take_error(port));
@@ -71,9 +71,9 @@ impl PortForwarder {
 
     /// Lists the running member pods by IP address. Skips terminated pods, whose address may now belong to another pod.
     async fn list_pods_by_ip(&self) -> io::Result<BTreeMap<String, String>> {
-        let members = ListParams::default().labels(MEMBER_SELECTOR);
+        let members = ListParams::default().labels(MEMBER_LABEL_SELECTOR);
         let pods = self.pods.list(&members).await;
-        let pods = pods.map_err(|failure| io::Error::other(error_chain(&failure)))?;
+        let pods = pods.map_err(|failure| io::Error::other(error_chain_to_string(&failure)))?;
         let running = pods.items.into_iter().filter_map(|pod| {
             let status = pod.status.as_ref().filter(|it| it.phase.as_deref() == Some("Running"))?;
             Some((status.pod_ip.clone()?, pod.name_any()))

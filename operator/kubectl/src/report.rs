@@ -9,7 +9,7 @@ mod objects;
 use std::fmt::Write;
 
 use kube::ResourceExt;
-use operator::error::error_chain;
+use operator::error::error_chain_to_string;
 
 pub use crate::compat::report::*;
 use crate::{PluginError, Session, status};
@@ -40,7 +40,7 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
 }
 
 fn format_read_error(error: &kube::Error) -> String {
-    format!("failed to read: {}\n", error_chain(error))
+    format!("failed to read: {}\n", error_chain_to_string(error))
 }
 
 fn write_heading(text: &mut String, title: &str) {

@@ -17,13 +17,13 @@ use operator::{
     },
 };
 
-use crate::{PluginError, Session, kube_error, reject};
+use crate::{PluginError, Session, fail_with_message, map_kube_error};
 
 /// Default time to wait for the operator to accept or reject a restore. The operator backs up the current data first.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The restore target that selects the highest revision in the backup store.
-const LATEST_TARGET: &str = "@latest";
+const LATEST_RESTORE_TARGET: &str = "@latest";
 
 /// Calls [`restore_with_timeout`] with [`DEFAULT_TIMEOUT`] and without progress messages.
 ///
@@ -53,13 +53,13 @@ pub async fn restore_with_timeout(
 ) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
-        Some(_) if backup == LATEST_TARGET => check_latest_target(&cluster)?,
-        Some(target) => check_point_in_time_target(&cluster, target)?,
-        None => check_backup_target(session, &cluster, backup).await?,
+        Some(_) if backup == LATEST_RESTORE_TARGET => describe_valid_latest_target(&cluster)?,
+        Some(target) => describe_valid_point_in_time(&cluster, target)?,
+        None => describe_valid_backup_target(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
-        let resume = session.format_command("resume", name);
-        return reject(format!("{name} is paused: run {resume} first"));
+        let resume = session.format_plugin_command("resume", name);
+        return fail_with_message(format!("{name} is paused: run {resume} first"));
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         PluginError::Refused(format!(
@@ -73,59 +73,62 @@ pub async fn restore_with_timeout(
         session.namespace
     );
     if !confirm(&prompt) {
-        return reject("nothing was changed; confirm at the prompt, or pass --yes");
+        return fail_with_message("nothing was changed; confirm at the prompt, or pass --yes");
     }
     let value = format!("{id}/{backup}");
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
-    let status = session.format_command("status", name);
+    let status = session.format_plugin_command("status", name);
     Ok(format!(
         "the operator accepted the restore of {name}. {status} shows the progress. The operator backs up the current data first; restore that backup to undo the restore\n"
     ))
 }
 
-fn check_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
+fn describe_valid_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
         let why = "@latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
-        return reject(why);
+        return fail_with_message(why);
     }
-    check_decryption_key(cluster)?;
+    require_decryption_key_ref(cluster)?;
     Ok(" will be restored to the highest revision in the backup store".to_owned())
 }
 
-fn check_decryption_key(cluster: &EtcdCluster) -> Result<(), PluginError> {
+fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> {
     let options = cluster.spec.backup.as_ref();
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
         let why =
             format!("the stored backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
-        return reject(why);
+        return fail_with_message(why);
     }
     Ok(())
 }
 
-fn check_point_in_time_target(cluster: &EtcdCluster, target: &str) -> Result<String, PluginError> {
+fn describe_valid_point_in_time(
+    cluster: &EtcdCluster,
+    target: &str,
+) -> Result<String, PluginError> {
     let target: RestoreTarget =
         target.parse().map_err(|it: InvalidRestoreTarget| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = "point-in-time recovery needs spec.backup.continuous, which is not set: name an \
              EtcdBackup or @latest";
-        return reject(why);
+        return fail_with_message(why);
     }
-    check_decryption_key(cluster)?;
+    require_decryption_key_ref(cluster)?;
     Ok(match target {
         RestoreTarget::Revision(revision) => format!(" will be restored to revision {revision}"),
         RestoreTarget::Time(time) => format!(" will be restored to {time}"),
     })
 }
 
-async fn check_backup_target(
+async fn describe_valid_backup_target(
     session: &Session,
     cluster: &EtcdCluster,
     backup: &str,
 ) -> Result<String, PluginError> {
-    let backups = session.api::<EtcdBackup>();
+    let backups = session.namespaced_api::<EtcdBackup>();
     let found = backups.get_opt(backup).await;
-    let found = found.map_err(kube_error(format!("read EtcdBackup {backup}")))?;
+    let found = found.map_err(map_kube_error(format!("read EtcdBackup {backup}")))?;
     let found = found.ok_or_else(|| {
         PluginError::Refused(format!(
             "there is no EtcdBackup {backup}: `kubectl get etcdbackups -n {}` lists them",
@@ -139,13 +142,13 @@ async fn check_backup_target(
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
         let why = format!("EtcdBackup {backup} is not complete ({phase}) {why}");
-        return reject(why);
+        return fail_with_message(why);
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
         let why =
             format!("EtcdBackup {backup} {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
-        return reject(why);
+        return fail_with_message(why);
     }
     let completed = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();

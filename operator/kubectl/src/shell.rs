@@ -19,7 +19,9 @@ use tokio::{
 };
 
 pub use crate::compat::shell::*;
-use crate::{PluginError, Session, io_error, kube_error, print_to_stderr, reject};
+use crate::{
+    PluginError, Session, fail_with_message, map_io_error, map_kube_error, print_to_stderr,
+};
 
 /// The etcd user and member that the shell connects with.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +45,8 @@ pub async fn run_shell(
     let cluster = session.get_cluster(name).await?;
     let uses_tls = cluster.status.as_ref().is_some_and(|it| it.tls.is_some());
     let scheme = if uses_tls { "https" } else { "http" };
-    let ports = ports::open_local_ports(session, &cluster, options.member.as_deref()).await?;
+    let ports =
+        ports::forward_local_ports_to_members(session, &cluster, options.member.as_deref()).await?;
     let endpoints = ports.iter().map(|port| format!("{scheme}://127.0.0.1:{port}"));
     let endpoints = endpoints.collect::<Vec<_>>().join(",");
     let own_shell = std::env::var("SHELL").unwrap_or_else(|_| "/bin/sh".to_owned());
@@ -58,7 +61,7 @@ pub async fn run_shell(
     }
     process.env("ETCDCTL_ENDPOINTS", &endpoints);
     let folder = tempfile::tempdir()
-        .map_err(io_error("create a temporary directory for the certificate"))?;
+        .map_err(map_io_error("create a temporary directory for the certificate"))?;
     if uses_tls {
         write_tls_files(session, name, options.user.as_deref(), folder.path(), &mut process)
             .await?;
@@ -87,11 +90,11 @@ async fn run_ignoring_signals(
 ) -> Result<ExitStatus, PluginError> {
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let mut signals: Vec<_> = kinds.into_iter().filter_map(|kind| signal(kind).ok()).collect();
-    let mut process = process.spawn().map_err(io_error(what))?;
+    let mut process = process.spawn().map_err(map_io_error(what))?;
     loop {
         let signalled = select_all(signals.iter_mut().map(|it| Box::pin(it.recv())));
         tokio::select! {
-            ended = process.wait() => return ended.map_err(io_error("wait for the command")),
+            ended = process.wait() => return ended.map_err(map_io_error("wait for the command")),
             _ = signalled => {}
         }
     }
@@ -104,13 +107,13 @@ async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(),
         .args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""])
         .env("ETCDCTL_ENDPOINTS", endpoints);
     let printed = probe.stdin(Stdio::null()).stderr(Stdio::null()).output().await;
-    let printed = printed.map_err(io_error(format!("run {shell}")))?.stdout;
+    let printed = printed.map_err(map_io_error(format!("run {shell}")))?.stdout;
     let printed = String::from_utf8_lossy(&printed);
     let actual = printed.lines().last().unwrap_or_default();
     if actual == endpoints {
         return Ok(());
     }
-    reject(format!(
+    fail_with_message(format!(
         "{shell} sets ETCDCTL_ENDPOINTS to {actual:?} at startup, so etcdctl would connect to \
          another cluster: pass the command directly, as in `kubectl etcd shell NAME -- etcdctl \
          get / --prefix`"
@@ -130,9 +133,10 @@ async fn write_tls_files(
         Some("root") => (format!("{name}-tls"), "operator.crt", "operator.key"),
         Some(user) => (format!("{user}-etcd"), "tls.crt", "tls.key"),
     };
-    let secrets = session.api::<Secret>();
+    let secrets = session.namespaced_api::<Secret>();
     let found = secrets.get(&secret).await;
-    let data = found.map_err(kube_error(format!("read Secret {secret}")))?.data.unwrap_or_default();
+    let data =
+        found.map_err(map_kube_error(format!("read Secret {secret}")))?.data.unwrap_or_default();
     let variables =
         [("ETCDCTL_CACERT", "ca.crt"), ("ETCDCTL_CERT", certificate), ("ETCDCTL_KEY", key)];
     for (variable, key) in variables {
@@ -140,7 +144,7 @@ async fn write_tls_files(
         let content = &data.get(key).ok_or_else(missing)?.0;
         let file = folder.join(key);
         // Only the current user can access the directory.
-        fs::write(&file, content).map_err(io_error(format!("write {}", file.display())))?;
+        fs::write(&file, content).map_err(map_io_error(format!("write {}", file.display())))?;
         process.env(variable, file);
     }
     if !certificate_covers_loopback(session, name).await {
@@ -152,7 +156,7 @@ async fn write_tls_files(
 
 /// Whether the members' server certificate is valid for 127.0.0.1. A user-supplied certificate may lack that address.
 async fn certificate_covers_loopback(session: &Session, name: &str) -> bool {
-    let secrets = session.api::<Secret>();
+    let secrets = session.namespaced_api::<Secret>();
     let Ok(secret) = secrets.get(&format!("{name}-tls")).await else { return true };
     let data = secret.data.unwrap_or_default();
     let text = |key: &str| data.get(key).map(|it| String::from_utf8_lossy(&it.0).into_owned());

@@ -10,7 +10,7 @@ use kube::{ResourceExt, api::ListParams};
 use operator::{
     EtcdCluster,
     api::{DEGRADED, EtcdClusterStatus, PROGRESSING, READY},
-    error::error_chain,
+    error::error_chain_to_string,
     explain::{Explanation, explain},
 };
 use serde_json::json;
@@ -59,7 +59,7 @@ pub async fn cluster_status_as_json(session: &Session, name: &str) -> Result<Str
     let explained = explain(&session.backend, &session.domain, &session.namespace, name).await;
     let (explanation, failed) = match explained {
         Ok(explanation) => (Some(explanation), None),
-        Err(failure) => (None, Some(error_chain(&failure))),
+        Err(failure) => (None, Some(error_chain_to_string(&failure))),
     };
     let output =
         json!({"status": cluster.status, "explanation": explanation, "notExplained": failed});
@@ -79,7 +79,8 @@ pub async fn cluster_status(session: &Session, name: &str) -> Result<String, Plu
     if !offers.is_empty() {
         text += "Pending approvals\n";
         for offer in offers {
-            let approve = session.format_command("approve", &format!("{name} {}", offer.word));
+            let approve =
+                session.format_plugin_command("approve", &format!("{name} {}", offer.word));
             let _ = writeln!(text, "  {approve}");
         }
         text.push('\n');
@@ -139,8 +140,8 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
     let why = match &explained {
-        Ok(explanation) => unreachable_reason(explanation).map(str::to_owned),
-        Err(failure) => Some(error_chain(failure)),
+        Ok(explanation) => error_if_no_member_responds(explanation).map(str::to_owned),
+        Err(failure) => Some(error_chain_to_string(failure)),
     };
     match (explained, why) {
         (Ok(explanation), None) => explanation.to_string(),
@@ -154,19 +155,19 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
 }
 
 /// If no running member could be queried, returns the first one's error. The likely cause is failed port forwarding.
-fn unreachable_reason(explanation: &Explanation) -> Option<&str> {
+fn error_if_no_member_responds(explanation: &Explanation) -> Option<&str> {
     let mut running = explanation.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
     let first = running.peek()?.says.as_str();
     running.all(|it| it.says.starts_with("unknown")).then_some(first)
 }
 
 async fn format_warning_events(session: &Session, name: &str) -> String {
-    let events = session.api::<Event>();
+    let events = session.namespaced_api::<Event>();
     let Ok(list) = events.list(&ListParams::default().fields("type=Warning")).await else {
         return String::new();
     };
     let mut events = list.items;
-    events.retain(|it| belongs_to_cluster(involved_object_name(it), name));
+    events.retain(|it| is_cluster_object_name(involved_object_name(it), name));
     events.sort_by_key(event_timestamp);
     let mut text = String::new();
     for event in events.iter().rev().take(MAX_WARNING_EVENTS) {
@@ -184,7 +185,7 @@ fn involved_object_name(event: &Event) -> &str {
 }
 
 /// Whether `object` is the name of the cluster, one of its pods or one of its PVCs.
-pub(crate) fn belongs_to_cluster(object: &str, cluster: &str) -> bool {
+pub(crate) fn is_cluster_object_name(object: &str, cluster: &str) -> bool {
     let is_pod = |name: &str| {
         let rest = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
         rest.is_some_and(|rest| {
@@ -204,7 +205,7 @@ fn event_timestamp(event: &Event) -> Option<Timestamp> {
 
 #[cfg(test)]
 mod tests {
-    use super::belongs_to_cluster;
+    use super::is_cluster_object_name;
 
     #[test]
     fn objects_of_a_cluster_with_a_longer_name_are_excluded() {
@@ -217,10 +218,10 @@ mod tests {
             "demo-follow",
             "data-5f1c-demo-0",
         ] {
-            assert!(belongs_to_cluster(own, "demo"), "{own}");
+            assert!(is_cluster_object_name(own, "demo"), "{own}");
         }
         for other in ["demo-other", "demo-other-0", "demo-2-0", "data-5f1c-demo-other-0"] {
-            assert!(!belongs_to_cluster(other, "demo"), "{other}");
+            assert!(!is_cluster_object_name(other, "demo"), "{other}");
         }
     }
 }

@@ -104,7 +104,8 @@ async fn http_get_reaches_a_member_by_pod_ip() {
     let page = forward.page("10.0.0.7", 2381, "/metrics").await;
     assert_eq!(page.expect("a page"), "it leads");
     let stranger = forward.page("10.0.0.8", 2381, "/metrics").await;
-    let stranger = operator::error::error_chain(&stranger.expect_err("an unknown address"));
+    let stranger =
+        operator::error::error_chain_to_string(&stranger.expect_err("an unknown address"));
     assert!(
         stranger.contains("no etcd member in this namespace has the address 10.0.0.8"),
         "{stranger}"

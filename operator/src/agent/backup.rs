@@ -3,7 +3,7 @@
 //!
 //! Invariants: the backup has every write acknowledged before the agent started. The manifest is written last. A backup
 //! already in the store is not taken again. A backup that an earlier cluster stored under the same name is reused only
-//! with `--only-found`, or if the EtcdBackup was created within `ASSUME_COPY_WITHIN` after the current cluster.
+//! with `--only-found`, or if the EtcdBackup was created within `REUSE_EARLIER_BACKUP_WITHIN` after the current cluster.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use super::{
     catalog::{CatalogError, StoredBackup, find_backups_by_name, list_files_by_uid},
     log::HistoryId,
     manifest::{
-        PACKED_FORMAT_VERSION, PLAIN_FORMAT_VERSION, PLAIN_SNAPSHOT_SUFFIX, backup_file_stem,
-        snapshot_suffix, truncate_recipient,
+        PACKED_MANIFEST_VERSION, PLAIN_MANIFEST_VERSION, PLAIN_SNAPSHOT_SUFFIX, backup_file_stem,
+        snapshot_suffix, truncate_public_key,
     },
-    packing::{Packer, Recipients},
+    packing::{CompressingEncryptor, Recipients},
     prune::prune_backups,
     restore_preflight, snapshot,
     snapshot::VerifiedSnapshot,
@@ -28,16 +28,18 @@ use super::{
     upload::{upload_manifest, upload_snapshot},
 };
 use crate::{
-    database::{Database, DatabaseMetadata, KeyHash, ReadError, hash_kv},
-    etcd::{MemberClient, MemberReport},
+    database::{Database, DatabaseMetadata, HashKvResult, ReadError, hash_kv},
+    etcd::{MemberClient, MemberStatusResponse},
 };
 
 pub(super) async fn run_backup(
     job: &BackupJob,
     context: &AgentContext,
 ) -> Result<AgentOutcome, BackupError> {
-    let packer = Packer::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
-    let store = open_store(&job.store, &job.cluster.directory(job.store.prefix()), context).await?;
+    let packer =
+        CompressingEncryptor::new(job.compress, Recipients::parse(&job.recipients)?.as_ref())?;
+    let store =
+        open_store(&job.store, &job.cluster.store_directory(job.store.prefix()), context).await?;
     let taken = take_and_upload_backup(job, context, &store, packer).await;
     restore_preflight::check_restore_target(job, context, &store, taken).await
 }
@@ -46,7 +48,7 @@ async fn take_and_upload_backup(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
-    packer: Packer,
+    packer: CompressingEncryptor,
 ) -> Result<AgentOutcome, BackupError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     let tls = context.tls_client()?;
@@ -60,12 +62,12 @@ async fn take_and_upload_backup(
         dialled.map_err(|error| BackupError::Unreachable(job.member.clone(), error.into()))?;
     let member = MemberClient::new(client.clone());
     let behind = |failed| BackupError::Behind(job.member.clone(), failed);
-    let confirmed = member.revision().await.map_err(behind)?;
+    let confirmed = member.linearizable_revision().await.map_err(behind)?;
     if let Some(found) = find_existing_backup(store, job, confirmed).await? {
         info!(backup = %found, "backup already exists in the store");
         return Ok(AgentOutcome { backup: found.manifest, pruned: Vec::new() });
     }
-    let report = member.member_report().await.map_err(behind)?;
+    let report = member.fetch_member_report().await.map_err(behind)?;
     info!(revision = confirmed, "reading the snapshot");
     let file = Path::from(SNAPSHOT_FILE);
     let checked = snapshot::download_snapshot(&mut client, &staging, &file).await;
@@ -97,7 +99,7 @@ pub(super) async fn find_existing_backup(
     let any = super::ClusterPath { uid: None, ..job.cluster.clone() };
     let clusters = match list_files_by_uid(store, &any, job.store.prefix()).await {
         // The request can only mean a new backup, so the listing is not needed.
-        Err(CatalogError::NotListed(_)) if requests_current_data(job) => return Ok(None),
+        Err(CatalogError::NotListed(_)) if can_only_mean_new_backup(job) => return Ok(None),
         clusters => clusters?,
     };
     let (mut found, mut is_used) = (Vec::new(), false);
@@ -106,20 +108,22 @@ pub(super) async fn find_existing_backup(
             find_backups_by_name(store, &files.manifests, &job.name).await?.into_iter();
         if job.cluster.uid.as_ref() == Some(&uid) {
             is_used = backups.len() > 0;
-            if let Some(this) = backups.find(|it| is_same_backup(job, revision, &it.manifest)) {
+            if let Some(this) =
+                backups.find(|it| job_requests_stored_backup(job, revision, &it.manifest))
+            {
                 return Ok(Some(this));
             }
         } else {
-            found.extend(backups.find(|it| predates_cluster(job, &it.manifest)));
+            found.extend(backups.find(|it| backup_predates_cluster(job, &it.manifest)));
         }
     }
-    let earlier = if is_used { EarlierBackupMatch::Other } else { match_earlier_backup(job) };
-    if earlier == EarlierBackupMatch::Same && found.len() > 1 {
+    let earlier = if is_used { BackupRequestIntent::Other } else { infer_request_intent(job) };
+    if earlier == BackupRequestIntent::Same && found.len() > 1 {
         return Err(BackupError::Several(found));
     }
     match (earlier, found.pop()) {
-        (EarlierBackupMatch::Same, Some(this)) => Ok(Some(this)),
-        (EarlierBackupMatch::Unclear, Some(this)) => Err(BackupError::Unclear(this.into())),
+        (BackupRequestIntent::Same, Some(this)) => Ok(Some(this)),
+        (BackupRequestIntent::Unclear, Some(this)) => Err(BackupError::Unclear(this.into())),
         _ if job.only_found => Err(BackupError::NotFound(job.cluster.to_string())),
         _ => Ok(None),
     }
@@ -130,7 +134,7 @@ pub(super) async fn find_existing_backup(
 /// True if their request times are equal. If `job` is later, it is assumed to come from a recreated EtcdBackup, and the
 /// result is also true, in three cases: `job.only_found` is set; both backups are scheduled; or the cluster's current
 /// `revision` is below the revision of `taken`.
-fn is_same_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
+fn job_requests_stored_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
     let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
     let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
     taken.time == job.time || is_copy
@@ -138,12 +142,12 @@ fn is_same_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
 
 /// Whether the stored backup `taken` is older than the current cluster. A newer backup under another UID must not be
 /// reused, because it may belong to a running cluster that has the same name and shares the store.
-fn predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
+fn backup_predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
     taken.time < job.cluster_since.unwrap_or(job.time)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EarlierBackupMatch {
+enum BackupRequestIntent {
     /// The request is for the backup that an earlier cluster stored under this name, so that backup is reused.
     Same,
     /// The request could be for an earlier cluster's backup of this name, or for a new backup. The agent fails instead
@@ -154,31 +158,31 @@ enum EarlierBackupMatch {
 }
 
 /// An EtcdBackup created this soon after its EtcdCluster is assumed to refer to an earlier cluster's stored backup.
-const ASSUME_COPY_WITHIN: SignedDuration = SignedDuration::from_mins(10);
+const REUSE_EARLIER_BACKUP_WITHIN: SignedDuration = SignedDuration::from_mins(10);
 /// An EtcdBackup created at least this long after its EtcdCluster always means a new backup. One created sooner might
 /// have been re-applied during a disaster recovery, and refer to an existing backup.
 const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` can only mean a new backup, so that it is safe to proceed without searching the store for an old one.
-fn requests_current_data(job: &BackupJob) -> bool {
+fn can_only_mean_new_backup(job: &BackupJob) -> bool {
     !job.only_found
-        && (job.keep.is_some() || match_earlier_backup(job) == EarlierBackupMatch::Other)
+        && (job.keep.is_some() || infer_request_intent(job) == BackupRequestIntent::Other)
 }
 
-fn match_earlier_backup(job: &BackupJob) -> EarlierBackupMatch {
+fn infer_request_intent(job: &BackupJob) -> BackupRequestIntent {
     let since = job.cluster_since.unwrap_or(job.time);
     let age = job.time.duration_since(since);
-    if job.only_found || age < ASSUME_COPY_WITHIN {
-        EarlierBackupMatch::Same
+    if job.only_found || age < REUSE_EARLIER_BACKUP_WITHIN {
+        BackupRequestIntent::Same
     } else if age < ASSUME_NEW_BACKUP_AFTER {
-        EarlierBackupMatch::Unclear
+        BackupRequestIntent::Unclear
     } else {
-        EarlierBackupMatch::Other
+        BackupRequestIntent::Other
     }
 }
 
 struct SnapshotSummary {
-    keys: KeyHash,
+    keys: HashKvResult,
     authentication: bool,
 }
 
@@ -195,17 +199,17 @@ async fn inspect_snapshot(
 
 fn build_manifest(
     job: &BackupJob,
-    member: MemberReport,
+    member: MemberStatusResponse,
     content: SnapshotSummary,
     snapshot: VerifiedSnapshot,
 ) -> Manifest {
     let history = |recoveries| HistoryId { cluster: member.cluster_id, recoveries };
-    let folder = job.cluster.directory(job.store.prefix());
+    let folder = job.cluster.store_directory(job.store.prefix());
     let stem = backup_file_stem(job.time, content.keys.revision, &job.name);
     let suffix = snapshot_suffix(job.compress, &job.recipients);
     let is_plain = suffix == PLAIN_SNAPSHOT_SUFFIX;
     Manifest {
-        format: if is_plain { PLAIN_FORMAT_VERSION } else { PACKED_FORMAT_VERSION },
+        format: if is_plain { PLAIN_MANIFEST_VERSION } else { PACKED_MANIFEST_VERSION },
         name: job.name.clone(),
         cluster: job.cluster.to_string(),
         time: job.time,
@@ -220,7 +224,7 @@ fn build_manifest(
         history: job.recoveries.map(|it| history(it).to_string()),
         path: folder.join(format!("{stem}{suffix}")).to_string(),
         compressed: job.compress,
-        recipients: job.recipients.iter().map(|it| truncate_recipient(it)).collect(),
+        recipients: job.recipients.iter().map(|it| truncate_public_key(it)).collect(),
     }
 }
 
@@ -229,12 +233,12 @@ mod tests {
     use super::*;
     use crate::agent::{
         ClusterPath,
-        fixtures::{HISTORY, manifest, memory_store, parse_job, time_at_hour},
+        fixtures::{TEST_HISTORY_ID, manifest_json, memory_store, parse_job, time_at_hour},
     };
 
     /// Returns the manifest of a backup that was requested at `hour`.
     fn manifest_at_hour(hour: u32, scheduled: bool) -> Manifest {
-        let manifest = manifest("b", time_at_hour(hour), 100, HISTORY);
+        let manifest = manifest_json("b", time_at_hour(hour), 100, TEST_HISTORY_ID);
         Manifest { scheduled, ..serde_json::from_value(manifest).expect("a manifest") }
     }
 
@@ -245,7 +249,7 @@ mod tests {
     }
 
     fn matches_request(revision: i64, taken: &Manifest) -> bool {
-        is_same_backup(&backup_job(taken.scheduled), revision, taken)
+        job_requests_stored_backup(&backup_job(taken.scheduled), revision, taken)
     }
 
     #[test]
@@ -269,7 +273,7 @@ mod tests {
         for (uid, hour) in has {
             let cluster: ClusterPath = format!("shop/demo/{uid}").parse().expect("a name");
             let stem = backup_file_stem(time_at_hour(*hour), 100, "b");
-            let path = cluster.directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
+            let path = cluster.store_directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let manifest = Manifest {
                 cluster: cluster.to_string(),
                 path: path.to_string(),

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     api::{BackupWaitReason, InvalidRecipients},
     database::ReadError,
-    etcd::CallFailed,
+    etcd::EtcdCallError,
     tls::TlsError,
 };
 
@@ -48,7 +48,7 @@ pub enum BackupError {
     Unreachable(String, #[source] Box<etcd_client::Error>),
     /// The linearizable read before the snapshot failed, because the member has no leader or rejected the request.
     #[error("member {0} cannot serve a linearizable read")]
-    Behind(String, #[source] CallFailed),
+    Behind(String, #[source] EtcdCallError),
     #[error("failed to read a snapshot from member {0}")]
     Snapshot(String, #[source] SnapshotError),
     #[error("failed to parse the snapshot from member {0}")]
@@ -84,7 +84,7 @@ pub enum BackupError {
 }
 
 impl BackupError {
-    pub(super) fn reason(&self) -> BackupWaitReason {
+    pub(super) fn wait_reason(&self) -> BackupWaitReason {
         match self {
             Self::Unreachable(..)
             | Self::Behind(..)

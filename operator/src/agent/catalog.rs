@@ -12,8 +12,10 @@ use tracing::warn;
 
 use super::{
     ClusterPath, Manifest,
-    log::{HistoryId, LogFileEntry, LogSpan},
-    manifest::{MANIFEST_SUFFIX, PACKED_FORMAT_VERSION, may_belong_to_backup, replace_suffix},
+    log::{HistoryId, LogFileRange, LogFileRangeAndPath},
+    manifest::{
+        MANIFEST_SUFFIX, PACKED_MANIFEST_VERSION, path_may_match_backup_name, replace_suffix,
+    },
     store::is_access_denied,
 };
 
@@ -33,7 +35,7 @@ pub enum CatalogError {
     Damaged(String, #[source] serde_json::Error),
     #[error(
         "backup {name} has format version {format}, but this release supports only up to \
-         {PACKED_FORMAT_VERSION}: use a newer operator"
+         {PACKED_MANIFEST_VERSION}: use a newer operator"
     )]
     Format {
         /// The path of the manifest.
@@ -86,7 +88,7 @@ pub(super) async fn list_cluster_files(
         })?;
         let is_at_depth = |file: &ObjectMeta| {
             // Log files are two levels deeper, in `log/HISTORY/`.
-            let deeper = if LogSpan::parse_path(&file.location).is_some() { 2 } else { 0 };
+            let deeper = if LogFileRange::parse_path(&file.location).is_some() { 2 } else { 0 };
             file.location.parts().count() == depth + deeper
         };
         found.extend(files.into_iter().filter(is_at_depth));
@@ -95,15 +97,15 @@ pub(super) async fn list_cluster_files(
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct ClusterFiles {
+pub(super) struct ClusterBackupFiles {
     /// The manifests of the full backups, newest first.
     pub(super) manifests: Vec<Path>,
     /// The change log files of each `HistoryId`, sorted by first revision.
-    pub(super) log: BTreeMap<HistoryId, Vec<LogFileEntry>>,
+    pub(super) log: BTreeMap<HistoryId, Vec<LogFileRangeAndPath>>,
     all: BTreeSet<Path>,
 }
 
-impl ClusterFiles {
+impl ClusterBackupFiles {
     /// Whether the store has the snapshot of `backup`. A replicated bucket may get the manifest hours earlier.
     pub(super) fn has_snapshot(&self, backup: &StoredBackup) -> bool {
         self.all.contains(&backup.snapshot_path())
@@ -113,10 +115,10 @@ impl ClusterFiles {
 /// Groups the change log files among `files` by `HistoryId`, and sorts each group by first revision.
 pub(super) fn group_log_files<'a>(
     files: impl IntoIterator<Item = &'a Path>,
-) -> BTreeMap<HistoryId, Vec<LogFileEntry>> {
-    let mut found: BTreeMap<HistoryId, Vec<LogFileEntry>> = BTreeMap::new();
+) -> BTreeMap<HistoryId, Vec<LogFileRangeAndPath>> {
+    let mut found: BTreeMap<HistoryId, Vec<LogFileRangeAndPath>> = BTreeMap::new();
     for file in files {
-        if let Some((history, span)) = LogSpan::parse_path(file) {
+        if let Some((history, span)) = LogFileRange::parse_path(file) {
             found.entry(history).or_default().push((span, file.clone()));
         }
     }
@@ -129,11 +131,12 @@ pub(super) async fn list_files_by_uid(
     store: &Arc<dyn ObjectStore>,
     cluster: &ClusterPath,
     prefix: &str,
-) -> Result<BTreeMap<String, ClusterFiles>, CatalogError> {
+) -> Result<BTreeMap<String, ClusterBackupFiles>, CatalogError> {
     let mut files: BTreeMap<String, Vec<Path>> = BTreeMap::new();
     for file in list_cluster_files(store, cluster, prefix).await? {
         let file = file.location;
-        let uid = file.parts().nth_back(if LogSpan::parse_path(&file).is_some() { 3 } else { 1 });
+        let uid =
+            file.parts().nth_back(if LogFileRange::parse_path(&file).is_some() { 3 } else { 1 });
         if let Some(uid) = uid.map(|it| it.as_ref().to_owned()) {
             files.entry(uid).or_default().push(file);
         }
@@ -144,7 +147,7 @@ pub(super) async fn list_files_by_uid(
         let mut manifests: Vec<Path> = manifests.cloned().collect();
         // File names start with the timestamp, so this sorts the newest first.
         manifests.sort_by(|one, other| other.filename().cmp(&one.filename()));
-        ClusterFiles { manifests, log, all: files.into_iter().collect() }
+        ClusterBackupFiles { manifests, log, all: files.into_iter().collect() }
     };
     let found = files.into_iter().map(|(uid, files)| (uid, of_cluster(files)));
     Ok(found.filter(|(_, it)| !it.manifests.is_empty() || !it.log.is_empty()).collect())
@@ -156,7 +159,8 @@ pub(super) async fn find_backups_by_name(
     files: &[Path],
     name: &str,
 ) -> Result<Vec<StoredBackup>, CatalogError> {
-    let files: Vec<&Path> = files.iter().filter(|it| may_belong_to_backup(it, name)).collect();
+    let files: Vec<&Path> =
+        files.iter().filter(|it| path_may_match_backup_name(it, name)).collect();
     let mut found = Vec::new();
     for file in files {
         let stored = read_manifest(store, file).await?;
@@ -176,7 +180,7 @@ pub(super) async fn read_manifest(
     let text = text.map_err(failed)?;
     let json: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
     let format = json["format"].as_u64().and_then(|it| u32::try_from(it).ok());
-    if let Some(format) = format.filter(|it| *it > PACKED_FORMAT_VERSION) {
+    if let Some(format) = format.filter(|it| *it > PACKED_MANIFEST_VERSION) {
         let name = file.to_string();
         return Err(CatalogError::Format { name, format });
     }

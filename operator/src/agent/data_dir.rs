@@ -14,45 +14,50 @@ use tracing::info;
 use super::{
     AgentContext, AgentOutcome, COPIED_DATA_DIR, CopyJob, FetchJob, Manifest, StoreError,
     fetch_error::{FetchError, RawSnapshotError},
-    manifest::PLAIN_FORMAT_VERSION,
-    packing::Identities,
-    raw_snapshot::{StagedDatabase, candidate_paths, list_nearby_files, validate_and_rewrite},
+    manifest::PLAIN_MANIFEST_VERSION,
+    packing::DecryptionKeys,
+    raw_snapshot::{
+        StagedDatabaseInfo, candidate_store_paths, list_nearby_files, validate_and_rewrite_database,
+    },
     snapshot,
     staging::{FETCHED_SNAPSHOT_FILE, download_to_staging as copy_file},
     store::open_store,
 };
 use crate::{
     database::RewriteOptions,
-    etcd::{CallFailed, MemberClient},
+    etcd::{EtcdCallError, MemberClient},
 };
 
 /// The `member` subdirectory of an etcd data directory. Its presence identifies a data directory.
-const MEMBER_DIR: &str = "member";
+const ETCD_MEMBER_SUBDIR: &str = "member";
 
 /// The maximum wait for the sidecar etcd to serve. Replaying a WAL of several gigabytes is slow.
 const SIDECAR_STARTUP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-pub(super) async fn copy_to_staging(
+pub(super) async fn copy_data_dir_to_staging(
     job: &CopyJob,
     context: &AgentContext,
 ) -> Result<AgentOutcome, FetchError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
-    let candidates = candidate_paths(&job.store, &job.folder);
+    let candidates = candidate_store_paths(&job.store, &job.folder);
     let store = open_store(&job.store, &candidates[0], context).await?;
     let (folder, files) = find_data_dir(&store, &candidates).await?;
     info!(%folder, files = files.len(), "copying");
     for file in &files {
         let below = file.location.prefix_match(&folder).into_iter().flatten();
         let to: Path = [COPIED_DATA_DIR.into()].into_iter().chain(below).collect();
-        let keys = Identities::default();
+        let keys = DecryptionKeys::default();
         copy_file(&store, &file.location, &keys, &staging, to.as_ref(), |_| Ok(())).await?;
     }
-    if list_member_files(&store, &folder).await? != files {
+    if list_data_dir_files(&store, &folder).await? != files {
         return Err(RawSnapshotError::InUse(folder.to_string()).into());
     }
-    let backup =
-        Manifest { format: PLAIN_FORMAT_VERSION, name: job.folder.clone(), ..Manifest::default() };
+    let backup = Manifest {
+        format: PLAIN_MANIFEST_VERSION,
+        name: job.folder.clone(),
+        ..Manifest::default()
+    };
     Ok(AgentOutcome { backup, pruned: Vec::new() })
 }
 
@@ -61,7 +66,7 @@ async fn find_data_dir(
     candidates: &[Path],
 ) -> Result<(Path, Vec<ObjectMeta>), FetchError> {
     for folder in candidates {
-        let files = list_member_files(store, folder).await?;
+        let files = list_data_dir_files(store, folder).await?;
         if !files.is_empty() {
             return Ok((folder.clone(), files));
         }
@@ -70,11 +75,11 @@ async fn find_data_dir(
     Err(RawSnapshotError::NoDataDir { folder: candidates[0].to_string(), nearby }.into())
 }
 
-async fn list_member_files(
+async fn list_data_dir_files(
     store: &Arc<dyn ObjectStore>,
     folder: &Path,
 ) -> Result<Vec<ObjectMeta>, FetchError> {
-    let folder = folder.clone().join(MEMBER_DIR);
+    let folder = folder.clone().join(ETCD_MEMBER_SUBDIR);
     let files = store.list(Some(&folder)).try_collect::<Vec<_>>().await;
     let mut files = files.map_err(|error| FetchError::Read(folder.to_string(), error))?;
     files.sort_by(|one, other| one.location.cmp(&other.location));
@@ -82,7 +87,7 @@ async fn list_member_files(
 }
 
 /// Downloads a snapshot to `staging` from the sidecar etcd that serves a copied data directory, then applies `edit`.
-pub(super) async fn fetch_from_sidecar(
+pub(super) async fn snapshot_from_sidecar_etcd(
     job: &FetchJob,
     folder: &str,
     edit: RewriteOptions,
@@ -94,13 +99,13 @@ pub(super) async fn fetch_from_sidecar(
     let mut client = loop {
         let attempt = async {
             let client = context.etcd.dial("127.0.0.1", port).await;
-            let client = client.map_err(|error| CallFailed::Unreachable(error.into()))?;
-            MemberClient::new(client.clone()).revision().await?;
-            Ok::<_, CallFailed>(client)
+            let client = client.map_err(|error| EtcdCallError::Unreachable(error.into()))?;
+            MemberClient::new(client.clone()).linearizable_revision().await?;
+            Ok::<_, EtcdCallError>(client)
         };
         match attempt.await {
             Ok(client) => break client,
-            Err(CallFailed::WantsLogin) => return Err(FetchError::Locked(name)),
+            Err(EtcdCallError::WantsLogin) => return Err(FetchError::Locked(name)),
             Err(failed) if Instant::now() >= until => {
                 return Err(FetchError::NotServed(name, Box::new(failed)));
             }
@@ -110,12 +115,12 @@ pub(super) async fn fetch_from_sidecar(
     let read =
         snapshot::download_snapshot(&mut client, staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await;
     let read = read.map_err(|failed| FetchError::NotRead(name.clone(), failed))?;
-    let found = StagedDatabase {
+    let found = StagedDatabaseInfo {
         path: name.clone(),
         name,
         size: read.size,
         modified: Timestamp::UNIX_EPOCH,
         sha256: read.sha256,
     };
-    validate_and_rewrite(job, found, edit, staging).await
+    validate_and_rewrite_database(job, found, edit, staging).await
 }

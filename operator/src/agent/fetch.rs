@@ -16,8 +16,8 @@ use super::{
     data_dir,
     fetch_error::FetchError,
     find::{BackupQuery, select_backup},
-    packing::Identities,
-    protocol::{RestoredState, SuccessMessage},
+    packing::DecryptionKeys,
+    protocol::{AgentSuccessMessage, RestoredState},
     raw_snapshot,
     selection::RestoreSelection,
     snapshot::{SnapshotError, VerifiedSnapshot},
@@ -29,12 +29,12 @@ use crate::{api::restore_target::RestoreTarget, database::RewriteOptions};
 pub(super) async fn run_fetch(
     job: &FetchJob,
     context: &AgentContext,
-) -> Result<SuccessMessage, FetchError> {
+) -> Result<AgentSuccessMessage, FetchError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     if let Some(cluster) = &job.cluster {
         let (backup, reached) = fetch_cluster_backup(job, cluster, &staging, context).await?;
-        let done = prepare_volume(job, backup, &staging, context).await?;
-        return Ok(SuccessMessage { done, reached: Some(reached) });
+        let done = check_quota_and_clear_volume(job, backup, &staging, context).await?;
+        return Ok(AgentSuccessMessage { done, reached: Some(reached) });
     }
     let to = match job.to {
         Some(RestoreTarget::Time(time)) => return Err(FetchError::NoTimes(time)),
@@ -44,7 +44,7 @@ pub(super) async fn run_fetch(
     let edit = RewriteOptions { to, begin_at: job.begin_at, compact: None };
     let backup = match &job.file {
         Some(folder) if job.served_at.is_some() => {
-            data_dir::fetch_from_sidecar(job, folder, edit, &staging, context).await?
+            data_dir::snapshot_from_sidecar_etcd(job, folder, edit, &staging, context).await?
         }
         file => {
             let file = file.as_deref().unwrap_or_default();
@@ -52,21 +52,21 @@ pub(super) async fn run_fetch(
         }
     };
     let revision = to.unwrap_or(backup.revision);
-    let done = prepare_volume(job, backup, &staging, context).await?;
+    let done = check_quota_and_clear_volume(job, backup, &staging, context).await?;
     let reached = RestoredState { revision, time: None, skipped: Vec::new() };
-    Ok(SuccessMessage { done, reached: Some(reached) })
+    Ok(AgentSuccessMessage { done, reached: Some(reached) })
 }
 
 /// Checks that the snapshot fits the backend quota, then empties the new member's data directory. The snapshot must
 /// already be complete in `staging`, because the deleted data may be the only other copy.
-async fn prepare_volume(
+async fn check_quota_and_clear_volume(
     job: &FetchJob,
     backup: Manifest,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<AgentOutcome, FetchError> {
     let volume = (context.folder)(&job.volume).map_err(StoreError::Unusable)?;
-    check_quota(job, staging, &backup.name).await?;
+    check_database_fits_quota(job, staging, &backup.name).await?;
     // The staging directory is on another disk, so only `etcdutl` needs the space. Had the download failed, the old
     // data might have been the last copy.
     for dir in [&job.data_dir].into_iter().chain(&job.backed_up) {
@@ -83,10 +83,11 @@ async fn fetch_cluster_backup(
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<(Manifest, RestoredState), FetchError> {
-    let store = open_store(&job.store, &cluster.directory(job.store.prefix()), context).await?;
+    let store =
+        open_store(&job.store, &cluster.store_directory(job.store.prefix()), context).await?;
     let FetchJob { from, by_name, to, .. } = job;
     let (prefix, reader, through_log) = (job.store.prefix(), Some(job.version), job.through_log);
-    let keys = &Identities::load(&job.identities, &*context.folder).await?;
+    let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;
     let query = BackupQuery { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
     let found = select_backup(&store, &query, cluster).await?;
     let reached = found.restored_state();
@@ -110,7 +111,7 @@ async fn fetch_cluster_backup(
     let name = if is_changed { FETCHED_SNAPSHOT_FILE } else { SNAPSHOT_FILE };
     let path = stored.snapshot_path();
     let copied = download_to_staging(&store, &path, keys, staging, name, verify).await;
-    copied.map_err(|why| why.with_backup_context(backup))?;
+    copied.map_err(|why| why.with_backup_name_and_keys(backup))?;
     if is_changed {
         let log = download_log_files(&store, log, keys, staging).await?;
         rewrite_snapshot(staging, edit, &backup.name, Some((backup.revision, &log))).await?;
@@ -119,7 +120,7 @@ async fn fetch_cluster_backup(
 }
 
 /// Fails if the downloaded database would fill the backend quota. etcd itself would not notice until the first write.
-async fn check_quota(
+async fn check_database_fits_quota(
     job: &FetchJob,
     staging: &Arc<dyn ObjectStore>,
     name: &str,

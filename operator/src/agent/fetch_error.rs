@@ -15,10 +15,10 @@ use super::{
 use crate::{
     api::{
         restore_target::RestoreTarget,
-        version::{BackupTooNew, EtcdVersion},
+        version::{BackupVersionTooNewError, EtcdVersion},
     },
     database::{self, RewriteError},
-    etcd::CallFailed,
+    etcd::EtcdCallError,
     restorable::RevisionGap,
 };
 
@@ -55,11 +55,11 @@ pub enum FetchError {
         /// One matching backup for each cluster that had this name.
         found: Vec<StoredBackup>,
     },
-    #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", describe_target(*.to), format_backup_list(.others))]
+    #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", describe_restore_target(*.to), format_backup_list(.others))]
     NoMoment {
         to: RestoreTarget,
         cluster: String,
-        nearest: NearestRevisions,
+        nearest: NearestRestorableRevisions,
         /// The newest backups in the store.
         others: Vec<StoredBackup>,
     },
@@ -70,7 +70,7 @@ pub enum FetchError {
     Log(String, #[source] LogReadError),
     /// The backup was taken by a newer minor version of etcd than the one that would restore it.
     #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
-    Version(String, BackupTooNew),
+    Version(String, BackupVersionTooNewError),
     #[error(
         "cannot restore a snapshot file to time {0}, because the file has no timestamps: specify a \
          revision instead"
@@ -101,7 +101,7 @@ pub enum FetchError {
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error("etcd did not start serving data directory {0}: check `kubectl logs POD -c etcd`")]
-    NotServed(String, #[source] Box<CallFailed>),
+    NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
     #[error(
         "data directory {0} has etcd authentication enabled, so it cannot be restored with its \
@@ -126,7 +126,7 @@ impl FetchError {
     }
 
     /// Adds the backup's name and recipients to a decryption error. Other errors are returned unchanged.
-    pub(super) fn with_backup_context(self, backup: &Manifest) -> Self {
+    pub(super) fn with_backup_name_and_keys(self, backup: &Manifest) -> Self {
         let Self::Encrypted(_, why) = self else { return self };
         let keys = backup.recipients.join(" or ");
         Self::Encrypted(format!("backup {} (recipients: {keys})", backup.name), why)
@@ -140,7 +140,7 @@ fn describe_available_backups(names: &[String]) -> String {
     }
 }
 
-fn describe_target(target: RestoreTarget) -> String {
+fn describe_restore_target(target: RestoreTarget) -> String {
     match target {
         RestoreTarget::Revision(revision) => format!("revision {revision}"),
         RestoreTarget::Time(time) => format!("the state at {time}"),
@@ -149,13 +149,13 @@ fn describe_target(target: RestoreTarget) -> String {
 
 /// The nearest restorable revisions before and after a restore target that cannot be reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NearestRevisions {
+pub struct NearestRestorableRevisions {
     pub(super) before: Option<i64>,
     pub(super) after: Option<i64>,
 }
 
-impl NearestRevisions {
-    pub(super) fn add_candidate(&mut self, revision: i64, target: i64) {
+impl NearestRestorableRevisions {
+    pub(super) fn record_restorable_revision(&mut self, revision: i64, target: i64) {
         if revision <= target {
             self.before = self.before.max(Some(revision));
         } else {
@@ -164,7 +164,7 @@ impl NearestRevisions {
     }
 }
 
-impl fmt::Display for NearestRevisions {
+impl fmt::Display for NearestRestorableRevisions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.before, self.after) {
             (Some(before), Some(after)) => {

@@ -12,15 +12,15 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     ClusterPath, LATEST_BACKUP,
     catalog::{
-        CatalogError, ClusterFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
+        CatalogError, ClusterBackupFiles, MAX_LISTED_BACKUPS, StoredBackup, find_backups_by_name,
         list_files_by_uid, read_manifest, read_manifest_if_valid,
     },
-    fetch_error::{FetchError, NearestRevisions},
+    fetch_error::{FetchError, NearestRestorableRevisions},
     latest,
-    log::{HistoryId, LogChain, LogEntry, LogSpan, build_log_chain, read_entries},
-    packing::{Identities, decrypt_stream, read_chunks},
+    log::{HistoryId, LogChain, LogEntry, LogFileRange, build_log_chain, read_entries},
+    packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::{
-        LogFilesByHistory, RestoreSelection, history_id_of, log_files_for,
+        LogFilesByHistory, RestoreSelection, history_id_of, log_files_of_same_history,
         select_with_remaining_log,
     },
 };
@@ -44,11 +44,11 @@ pub(super) struct BackupQuery<'a> {
     /// If true, selects the previous backup plus the change log up to the requested backup. This tests the log.
     pub(super) through_log: bool,
     /// The decryption keys. A restore to a time needs them to read the timestamps in encrypted log files.
-    pub(super) keys: &'a Identities,
+    pub(super) keys: &'a DecryptionKeys,
 }
 
 impl BackupQuery<'_> {
-    fn can_read(&self, backup: &StoredBackup) -> bool {
+    fn etcd_version_can_restore(&self, backup: &StoredBackup) -> bool {
         self.reader.is_none_or(|it| it.check_can_restore(&backup.manifest.etcd_version).is_ok())
     }
 }
@@ -60,14 +60,14 @@ pub(super) async fn select_backup(
     cluster: &ClusterPath,
 ) -> Result<RestoreSelection, FetchError> {
     let clusters = list_files_by_uid(store, cluster, query.prefix).await?;
-    let (mut found, mut nearest) = (Vec::new(), NearestRevisions::default());
+    let (mut found, mut nearest) = (Vec::new(), NearestRestorableRevisions::default());
     for of_uid in clusters.values() {
         found.extend(search_cluster_files(store, query, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
             let files = clusters.into_values().flat_map(|it| it.manifests).collect();
-            Err(not_found_error(store, query, cluster, files, nearest).await?)
+            Err(backup_not_found_error(store, query, cluster, files, nearest).await?)
         }
         1 => Ok(found.remove(0)),
         _ => {
@@ -78,12 +78,12 @@ pub(super) async fn select_backup(
 }
 
 /// Builds the error for a `query` that matched no backup. The error lists the newest backups among `files`.
-async fn not_found_error(
+async fn backup_not_found_error(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     cluster: &ClusterPath,
     mut files: Vec<Path>,
-    nearest: NearestRevisions,
+    nearest: NearestRestorableRevisions,
 ) -> Result<FetchError, CatalogError> {
     files.sort_by(|one, other| other.filename().cmp(&one.filename()));
     files.truncate(MAX_LISTED_BACKUPS);
@@ -106,8 +106,8 @@ async fn not_found_error(
 async fn search_cluster_files(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
-    files: &ClusterFiles,
-    nearest: &mut NearestRevisions,
+    files: &ClusterBackupFiles,
+    nearest: &mut NearestRestorableRevisions,
 ) -> Result<Vec<RestoreSelection>, FetchError> {
     let is_named = query.from != LATEST_BACKUP || query.by_name;
     if !is_named && query.to.is_none() && !query.through_log {
@@ -134,7 +134,7 @@ async fn search_cluster_files(
             let Some(backup) = backups.into_iter().next() else { return Ok(Vec::new()) };
             if query.through_log
                 && let Some(found) =
-                    select_via_previous_backup(store, query, &backup, files).await?
+                    select_previous_backup_and_log(store, query, &backup, files).await?
             {
                 return Ok(vec![found]);
             }
@@ -144,26 +144,27 @@ async fn search_cluster_files(
             return Ok(vec![select_with_remaining_log(backup, &files.log)]);
         }
     };
-    backups.retain(|it| query.can_read(it));
+    backups.retain(|it| query.etcd_version_can_restore(it));
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
-    let found = select_for_revision(backups, &files.log, to, nearest).into_iter().map(|found| {
-        let better = found.stored.manifest.revision + 1..=to;
-        let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
-        let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
-        RestoreSelection { time: time.or(found.time), skipped, ..found }
-    });
+    let found =
+        select_backup_for_revision(backups, &files.log, to, nearest).into_iter().map(|found| {
+            let better = found.stored.manifest.revision + 1..=to;
+            let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
+            let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
+            RestoreSelection { time: time.or(found.time), skipped, ..found }
+        });
     Ok(found.collect())
 }
 
 /// Selects an earlier backup plus the log files that lead from it to `backup`, so that a restore tests the change log.
 /// Returns `None` if the log has a gap, or if the etcd version and keys in `query` cannot read the earlier backup.
-async fn select_via_previous_backup(
+async fn select_previous_backup_and_log(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     backup: &StoredBackup,
-    files: &ClusterFiles,
+    files: &ClusterBackupFiles,
 ) -> Result<Option<RestoreSelection>, FetchError> {
     let (of, history) = (&backup.manifest, history_id_of(backup));
     for file in &files.manifests {
@@ -171,11 +172,17 @@ async fn select_via_previous_backup(
         let it = &stored.manifest;
         let is_before =
             it.revision < of.revision && history.is_some() && history_id_of(&stored) == history;
-        if !is_before || !query.can_read(&stored) || it.authentication != of.authentication {
+        if !is_before
+            || !query.etcd_version_can_restore(&stored)
+            || it.authentication != of.authentication
+        {
             continue;
         }
-        let LogChain { files, last } =
-            build_log_chain(log_files_for(&stored, &files.log), it.revision, of.revision);
+        let LogChain { files, last } = build_log_chain(
+            log_files_of_same_history(&stored, &files.log),
+            it.revision,
+            of.revision,
+        );
         if last != of.revision {
             return Ok(None);
         }
@@ -186,7 +193,10 @@ async fn select_via_previous_backup(
         // If the earlier backup's key was retired, test this backup on its own instead of failing.
         let is_of_other_keys = found.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys
-            && matches!(found.check_keys(store, query.keys).await, Err(FetchError::Encrypted(..)));
+            && matches!(
+                found.check_keys_can_decrypt(store, query.keys).await,
+                Err(FetchError::Encrypted(..))
+            );
         return Ok((!is_locked).then_some(found));
     }
     Ok(None)
@@ -194,18 +204,18 @@ async fn select_via_previous_backup(
 
 /// Selects a backup from which revision `to` can be restored. The first choice is an earlier backup plus the change
 /// log, because the log records lease TTLs. The fallback is a later backup, with the writes after `to` removed.
-fn select_for_revision(
+fn select_backup_for_revision(
     mut backups: Vec<StoredBackup>,
     log: &LogFilesByHistory,
     to: i64,
-    nearest: &mut NearestRevisions,
+    nearest: &mut NearestRestorableRevisions,
 ) -> Vec<RestoreSelection> {
     backups.sort_by_key(|it| it.manifest.revision);
     let mut found: BTreeMap<Option<HistoryId>, RestoreSelection> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
         let LogChain { files, last } =
-            build_log_chain(log_files_for(backup, log), backup.manifest.revision, to);
-        nearest.add_candidate(last, to);
+            build_log_chain(log_files_of_same_history(backup, log), backup.manifest.revision, to);
+        nearest.record_restorable_revision(last, to);
         let history = history_id_of(backup);
         if last == to && !found.contains_key(&history) {
             found.insert(history, RestoreSelection::with_log_files(backup.clone(), files, to));
@@ -225,7 +235,7 @@ fn select_for_revision(
             // Roll back the first backup after the target.
             return vec![RestoreSelection { to: Some(to), time: None, ..backup.into() }];
         }
-        nearest.add_candidate(first, to);
+        nearest.record_restorable_revision(first, to);
     }
     Vec::new()
 }
@@ -234,11 +244,11 @@ fn select_for_revision(
 /// logged by `time`, and the log timestamp that dates this revision. Returns `None` if the log does not cover `time`.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
-    keys: &Identities,
+    keys: &DecryptionKeys,
     backups: &[StoredBackup],
     log: &LogFilesByHistory,
     time: Timestamp,
-    nearest: &mut NearestRevisions,
+    nearest: &mut NearestRestorableRevisions,
 ) -> Result<Option<(HistoryId, i64, Timestamp)>, FetchError> {
     let started = |history: &HistoryId| {
         let own = backups.iter().filter(|it| history_id_of(it) == Some(*history));
@@ -279,13 +289,13 @@ async fn revision_at_time(
 /// Returns the last timestamp in `file` that is at or before `time`, and the revision that the log had reached by then.
 async fn last_timestamp_before(
     store: &Arc<dyn ObjectStore>,
-    keys: &Identities,
-    span: &LogSpan,
+    keys: &DecryptionKeys,
+    span: &LogFileRange,
     file: &Path,
     time: Timestamp,
 ) -> Result<Option<(Timestamp, i64)>, FetchError> {
     let unreadable = |why| FetchError::Log(file.to_string(), why);
-    let opened = decrypt_stream(read_chunks(store, file), keys).await;
+    let opened = decrypt_stream(stream_raw_file(store, file), keys).await;
     let opened = opened.map_err(|why| FetchError::from_unpack_error(file, why))?;
     let (mut lines, mut last, mut known) = (read_entries(opened), span.first - 1, None);
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {

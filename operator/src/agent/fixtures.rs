@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{AgentContext, log::HistoryId, start_http_server};
 use crate::backend::{SystemClock, TcpDial};
 
-pub(super) const HISTORY: HistoryId = HistoryId { cluster: 7, recoveries: 0 };
+pub(super) const TEST_HISTORY_ID: HistoryId = HistoryId { cluster: 7, recoveries: 0 };
 
 pub(super) fn cluster_dir() -> Path {
     Path::from("shop/demo/u")
@@ -25,11 +25,20 @@ pub(super) fn memory_store() -> Arc<dyn ObjectStore> {
     Arc::new(InMemory::new())
 }
 
-pub(super) async fn put(store: &Arc<dyn ObjectStore>, file: &Path, content: impl Display) {
+pub(super) async fn put_text_file(
+    store: &Arc<dyn ObjectStore>,
+    file: &Path,
+    content: impl Display,
+) {
     store.put(file, content.to_string().into()).await.expect("a write");
 }
 
-pub(super) fn manifest(name: &str, time: Timestamp, revision: i64, history: HistoryId) -> Value {
+pub(super) fn manifest_json(
+    name: &str,
+    time: Timestamp,
+    revision: i64,
+    history: HistoryId,
+) -> Value {
     json!({
         "format": 1, "name": name, "cluster": "shop/demo/u", "time": time, "revision": revision, "compactRevision": -1,
         "hash": 1, "size": 1, "sha256": "", "path": "", "etcdVersion": "3.6.0", "history": history.to_string(),

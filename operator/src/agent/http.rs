@@ -40,7 +40,7 @@ use super::{
     proxy::{ProxyConnector, ProxyRules},
     trust,
 };
-use crate::{api::STORE_CA_FILE, backend::CONNECT_TIMEOUT, error::error_chain};
+use crate::{api::STORE_CA_FILE_ENV_VAR, backend::CONNECT_TIMEOUT, error::error_chain_to_string};
 
 /// How long to wait for a response after starting a request. Long enough to upload one part on a slow link.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -77,14 +77,14 @@ pub fn production_http_client(
     variables: &BTreeMap<String, String>,
 ) -> Result<HttpClient, HttpClientError> {
     let proxies = ProxyRules::new(variables)?;
-    let store_ca = match variables.get(STORE_CA_FILE).map(fs::read) {
+    let store_ca = match variables.get(STORE_CA_FILE_ENV_VAR).map(fs::read) {
         Some(Ok(store_ca)) => store_ca,
         // The Secret has no `ca.crt` key.
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Some(Err(error)) => return Err(HttpClientError::Unreadable(error)),
         None => Vec::new(),
     };
-    let config = trust::client_config(&store_ca)?;
+    let config = trust::store_tls_client_config(&store_ca)?;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT * 2));
@@ -176,7 +176,7 @@ impl<C> TimeoutClient<C> {
     fn is_persistent_dns_failure(&self, error: &legacy::Error) -> bool {
         // hyper's connector has no error type for DNS failures, so match its message.
         error.is_connect()
-            && error_chain(error).contains("dns error")
+            && error_chain_to_string(error).contains("dns error")
             && self.unknown_since.get_or_init(Instant::now).elapsed() > DNS_FAILURE_TIMEOUT
     }
 }

@@ -7,21 +7,23 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 
 use super::{
-    FollowJob,
+    ArchiveJob,
     catalog::{
-        CatalogError, ClusterFiles, StoredBackup, list_files_by_uid, read_manifest,
+        CatalogError, ClusterBackupFiles, StoredBackup, list_files_by_uid, read_manifest,
         read_manifest_if_valid,
     },
     fetch_error::{FetchError, LatestStateIncomplete},
     log::HistoryId,
-    selection::{RestoreSelection, history_id_of, log_files_for, select_with_remaining_log},
+    selection::{
+        RestoreSelection, history_id_of, log_files_of_same_history, select_with_remaining_log,
+    },
 };
-use crate::restorable::{DataCopies, RestorableRevisions, RevisionGap};
+use crate::restorable::{DataCopyRevisions, RestorableRevisions, RevisionGap};
 
 /// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
 pub(super) async fn find_latest_state(
     store: &Arc<dyn ObjectStore>,
-    files: &ClusterFiles,
+    files: &ClusterBackupFiles,
 ) -> Result<Option<RestoreSelection>, FetchError> {
     let backups = read_backups(store, files).await?;
     Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
@@ -29,15 +31,15 @@ pub(super) async fn find_latest_state(
 
 /// Returns the highest revision that the store can restore for the cluster of `job`. Returns `None` if the store cannot
 /// be read, or if its latest backups record a different number of quorum recoveries than `job`.
-pub(super) async fn restorable_revision(
+pub(super) async fn highest_restorable_revision(
     store: &Arc<dyn ObjectStore>,
-    job: &FollowJob,
+    job: &ArchiveJob,
 ) -> Option<i64> {
     let (_, files) =
         list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
     backups.first()?;
-    history_id_of(backup_of_newest_history(&backups))
+    history_id_of(newest_backup_in_last_history(&backups))
         .filter(|it| it.recoveries == job.recoveries)?;
     select_latest_state(backups, &files)
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
@@ -47,7 +49,7 @@ pub(super) async fn restorable_revision(
 /// backup may hold the latest state.
 async fn read_backups(
     store: &Arc<dyn ObjectStore>,
-    files: &ClusterFiles,
+    files: &ClusterBackupFiles,
 ) -> Result<Vec<StoredBackup>, CatalogError> {
     let Some((newest, older)) = files.manifests.split_first() else { return Ok(Vec::new()) };
     let mut backups = vec![read_manifest(store, newest).await?];
@@ -60,10 +62,10 @@ async fn read_backups(
 /// Selects the backup and log files that reach the highest revision. `backups` must be non-empty and newest first.
 fn select_latest_state(
     mut backups: Vec<StoredBackup>,
-    files: &ClusterFiles,
+    files: &ClusterBackupFiles,
 ) -> Result<RestoreSelection, LatestStateIncomplete> {
-    let newest = backup_of_newest_history(&backups).clone();
-    if let Some(known) = orphaned_log_revision(&backups, files) {
+    let newest = newest_backup_in_last_history(&backups).clone();
+    if let Some(known) = last_orphaned_log_revision(&backups, files) {
         let gap = RevisionGap { restorable: None, known };
         return Err(LatestStateIncomplete { gap, backup: None });
     }
@@ -76,8 +78,8 @@ fn select_latest_state(
         backups.into_iter().partition(|it| files.has_snapshot(it));
     let revisions =
         |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
-    let log = log_files_for(&newest, &files.log);
-    let restorable = RestorableRevisions::from_copies(DataCopies {
+    let log = log_files_of_same_history(&newest, &files.log);
+    let restorable = RestorableRevisions::from_copies(DataCopyRevisions {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
         log: log.iter().map(|(span, _)| (span.first, span.last)).collect(),
@@ -88,7 +90,7 @@ fn select_latest_state(
         later.map(|it| it.manifest.name.clone())
     };
     let base = complete.into_iter().max_by_key(|it| (it.manifest.revision, it.manifest.time));
-    match (restorable.final_gap(), base) {
+    match (restorable.unrestorable_tail(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
             Ok(RestoreSelection { skipped, ..select_with_remaining_log(base, &files.log) })
@@ -103,7 +105,7 @@ fn select_latest_state(
 
 /// Returns the newest backup taken after the latest quorum recovery. Compares recovery counts before times, because a
 /// backup's recorded time is when it was requested, and a recovery may happen between the request and the snapshot.
-fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
+fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(HistoryId { cluster, .. }) = history_id_of(&backups[0]) else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
         history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
@@ -113,7 +115,7 @@ fn backup_of_newest_history(backups: &[StoredBackup]) -> &StoredBackup {
 
 /// Returns the highest revision in log files that are newer than all `backups` but cannot be restored, because the
 /// store has no full backup with their `HistoryId`. Returns `None` if there are no such files.
-fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Option<i64> {
+fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));
     let orphans = files.log.iter().filter(|(history, _)| has_no_backup(**history));
@@ -125,8 +127,10 @@ fn orphaned_log_revision(backups: &[StoredBackup], files: &ClusterFiles) -> Opti
 mod tests {
     use super::*;
     use crate::agent::{
-        fixtures::{HISTORY, cluster_dir, manifest, memory_store, put, time_at_hour},
-        log::LogSpan,
+        fixtures::{
+            TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, put_text_file, time_at_hour,
+        },
+        log::LogFileRange,
         protocol::RestoredState,
     };
 
@@ -144,21 +148,22 @@ mod tests {
     use StoreFixture::*;
 
     async fn store_with(objects: &[StoreFixture]) -> Arc<dyn ObjectStore> {
-        let (store, mut history) = (memory_store(), HISTORY);
+        let (store, mut history) = (memory_store(), TEST_HISTORY_ID);
         for object in objects {
             match *object {
                 Backup(hour, revision) | Manifest(hour, revision) => {
                     let manifest =
-                        manifest(&format!("b{hour}"), time_at_hour(hour), revision, history);
+                        manifest_json(&format!("b{hour}"), time_at_hour(hour), revision, history);
                     let stem = format!("20261220T{hour:02}0000Z-{revision}-b");
-                    put(&store, &cluster_dir().join(format!("{stem}.json")), manifest).await;
+                    put_text_file(&store, &cluster_dir().join(format!("{stem}.json")), manifest)
+                        .await;
                     if matches!(object, Backup(..)) {
-                        put(&store, &cluster_dir().join(format!("{stem}.db")), "").await;
+                        put_text_file(&store, &cluster_dir().join(format!("{stem}.db")), "").await;
                     }
                 }
                 Log(hour, first, last) => {
-                    let span = LogSpan { first, last, until: time_at_hour(hour) };
-                    put(&store, &span.file_path(&cluster_dir(), history), "").await;
+                    let span = LogFileRange { first, last, until: time_at_hour(hour) };
+                    put_text_file(&store, &span.file_path(&cluster_dir(), history), "").await;
                 }
                 Recovery => history.recoveries += 1,
             }

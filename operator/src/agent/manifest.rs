@@ -14,9 +14,9 @@ use super::protocol::Manifest;
 use crate::tls::hex;
 
 /// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
-pub(super) const PLAIN_FORMAT_VERSION: u32 = 1;
+pub(super) const PLAIN_MANIFEST_VERSION: u32 = 1;
 /// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
-pub(super) const PACKED_FORMAT_VERSION: u32 = 2;
+pub(super) const PACKED_MANIFEST_VERSION: u32 = 2;
 
 const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];
 
@@ -32,7 +32,7 @@ pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
 
 /// Shortens a long `age` public key for the manifest. The manifest must fit in the pod's termination message (4 KiB),
 /// and a whole post-quantum key would take half of that space.
-pub(super) fn truncate_recipient(recipient: &str) -> String {
+pub(super) fn truncate_public_key(recipient: &str) -> String {
     const X25519_RECIPIENT_LENGTH: usize = 62;
     match recipient.trim().split_at_checked(X25519_RECIPIENT_LENGTH) {
         Some((beginning, rest)) if !rest.is_empty() => format!("{beginning}…"),
@@ -84,7 +84,7 @@ impl fmt::Display for ClusterPath {
 }
 
 impl ClusterPath {
-    pub(super) fn directory(&self, prefix: &str) -> Path {
+    pub(super) fn store_directory(&self, prefix: &str) -> Path {
         let part = |part| PathPart::parse(part).unwrap_or_else(|_| PathPart::from(part));
         self.path_segments(prefix).map(part).collect()
     }
@@ -93,7 +93,7 @@ impl ClusterPath {
     /// operator releases used, if different. The two can differ because older releases escaped paths twice.
     pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
-        let mut folders = vec![self.directory(prefix), Path::from(escaped.as_ref())];
+        let mut folders = vec![self.store_directory(prefix), Path::from(escaped.as_ref())];
         folders.dedup();
         folders
     }
@@ -115,18 +115,18 @@ pub(super) fn replace_suffix(file: &Path, suffix: &str, other: &str) -> Path {
 /// correctly. A hash of `name` tells apart two backups that have the same revision and were requested in one second.
 pub(super) fn backup_file_stem(time: Timestamp, revision: i64, name: &str) -> String {
     let time = time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ");
-    format!("{time}-{revision:019}-{}", short_name_hash(name))
+    format!("{time}-{revision:019}-{}", hash_backup_name(name))
 }
 
-fn short_name_hash(name: &str) -> String {
+fn hash_backup_name(name: &str) -> String {
     hex::encode(&Sha256::digest(name)[..4])
 }
 
 /// Whether the name hash in `file`'s path matches the backup `name`. Also true for older paths, which have no hash.
-pub(super) fn may_belong_to_backup(file: &Path, name: &str) -> bool {
+pub(super) fn path_may_match_backup_name(file: &Path, name: &str) -> bool {
     let stem = file.filename().and_then(|it| it.split('.').next());
     let own = stem.and_then(|it| it.splitn(3, '-').nth(2));
-    own.is_none_or(|own| own == short_name_hash(name))
+    own.is_none_or(|own| own == hash_backup_name(name))
 }
 
 pub(super) const MANIFEST_SUFFIX: &str = ".json";
@@ -149,9 +149,9 @@ mod tests {
             let expected = [prefix, earlier].map(|it| format!("{it}/shop/demo/u"));
             assert_eq!(folders, expected);
         }
-        assert_eq!(name.current_and_legacy_dirs("prod/x"), [name.directory("prod/x")]);
+        assert_eq!(name.current_and_legacy_dirs("prod/x"), [name.store_directory("prod/x")]);
         // An invalid path segment is escaped.
-        assert_eq!(name.directory("..").as_ref(), "%2E%2E/shop/demo/u");
+        assert_eq!(name.store_directory("..").as_ref(), "%2E%2E/shop/demo/u");
     }
 
     #[test]
@@ -161,16 +161,18 @@ mod tests {
         let database = replace_suffix(&file, MANIFEST_SUFFIX, PLAIN_SNAPSHOT_SUFFIX);
         assert_eq!(database.as_ref(), format!("größe/a/b/u/{stem}.db"));
         assert_eq!(replace_suffix(&database, PLAIN_SNAPSHOT_SUFFIX, MANIFEST_SUFFIX), file);
-        assert!(may_belong_to_backup(&file, "b") && !may_belong_to_backup(&file, "c"));
+        assert!(path_may_match_backup_name(&file, "b") && !path_may_match_backup_name(&file, "c"));
         let earlier = Path::from("a/b/u/20261220T060000Z-0000000000000000042.json");
-        assert!(may_belong_to_backup(&earlier, "b") && may_belong_to_backup(&earlier, "c"));
+        assert!(
+            path_may_match_backup_name(&earlier, "b") && path_may_match_backup_name(&earlier, "c")
+        );
     }
 
     #[test]
     fn files_are_found_by_cluster_and_sort_by_time() {
         let name: ClusterPath = "shop/demo/3f2a".parse().expect("a name");
         assert_eq!(name.to_string(), "shop/demo/3f2a");
-        assert_eq!(name.directory("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
+        assert_eq!(name.store_directory("/prod//x/").as_ref(), "prod/x/shop/demo/3f2a");
         assert!("demo".parse::<ClusterPath>().is_err() && "a//b".parse::<ClusterPath>().is_err());
         let at = |text: &str| text.parse::<Timestamp>().expect("a time");
         let (early, late) = (at("2026-12-20T06:00:00Z"), at("2026-12-20T18:00:00Z"));

@@ -53,28 +53,28 @@ pub use protocol::{
     LATEST_BACKUP, MISSING_IDENTITY_MESSAGE, Manifest, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT,
 };
 pub(crate) use protocol::{
-    CA_ENV_VAR, CERTIFICATES_REQUIRED_MESSAGE, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR,
-    LATEST_TARGET, SAVED_REVISION_METRIC, SERVER_NAME_ENV_VAR, SuccessMessage,
+    AgentSuccessMessage, CA_ENV_VAR, CERTIFICATES_REQUIRED_MESSAGE, CLIENT_CERT_ENV_VAR,
+    CLIENT_KEY_ENV_VAR, LATEST_RESTORE_TARGET, SAVED_REVISION_METRIC, SERVER_NAME_ENV_VAR,
 };
 pub use proxy::{InvalidProxy, proxy_variables};
-pub use retention::{RetainedBackups, retained_backups};
+pub use retention::{RetainedBackupTimes, retained_backups};
 pub use store::StoreError;
 
 pub use crate::compat::agent::*;
 use crate::{
     api::{Keep, Store, restore_target::RestoreTarget},
     backend::{Clock, Dial},
-    error::error_chain,
+    error::error_chain_to_string,
     tls::{CertKeyPair, TlsClient, TlsError, split_pem_bundle},
 };
 
 /// A backup or restore task that runs in its own pod.
 #[derive(Subcommand, Clone, Debug)]
-pub enum Agent {
+pub enum AgentCommand {
     /// Take a full backup of a cluster.
     Backup(BackupJob),
     /// Archive every write of a cluster to the backup store until stopped (continuous backup).
-    Follow(FollowJob),
+    Follow(ArchiveJob),
     /// Download a backup and prepare it for a restore.
     Fetch(FetchJob),
     /// Copy a stopped member's data directory, so that a temporary etcd can read it.
@@ -160,7 +160,7 @@ pub struct BackupJob {
 
 /// Arguments for archiving a cluster's writes to the backup store.
 #[derive(Args, Clone, Debug)]
-pub struct FollowJob {
+pub struct ArchiveJob {
     /// Host of a member, or of a Service that selects the members.
     #[arg(long)]
     pub member: String,
@@ -330,9 +330,9 @@ impl AgentContext {
     }
 }
 
-type AgentResult = Result<Option<SuccessMessage>, AgentError>;
+type AgentResult = Result<Option<AgentSuccessMessage>, AgentError>;
 
-impl Agent {
+impl AgentCommand {
     /// Runs the agent to completion. The log archiver has no result, and returns `None` when it is stopped.
     pub async fn run(&self, context: &AgentContext) -> Result<Option<AgentOutcome>, AgentError> {
         Ok(self.run_boxed(context).await?.map(|it| it.done))
@@ -348,7 +348,7 @@ impl Agent {
         Ok(Some(match self {
             Self::Backup(job) => backup::run_backup(job, context).await?.into(),
             Self::Fetch(job) => fetch::run_fetch(job, context).await?,
-            Self::Copy(job) => data_dir::copy_to_staging(job, context).await?.into(),
+            Self::Copy(job) => data_dir::copy_data_dir_to_staging(job, context).await?.into(),
             Self::Follow(job) => {
                 archiver::run_archiver(job, context).await?;
                 return Ok(None);
@@ -362,7 +362,7 @@ impl Agent {
             Ok(Some(success)) => (0, serde_json::to_string(&success).unwrap_or_default()),
             Ok(None) => (0, String::new()),
             Err(failed) => {
-                let text = error_chain(&failed);
+                let text = error_chain_to_string(&failed);
                 // The pod's cloud role may have lost its permissions, and a new pod may be given a different role.
                 let may_be_outdated =
                     matches!(self, Self::Follow(job) if job.store.service_account_name().is_some());
@@ -374,7 +374,9 @@ impl Agent {
                 };
                 let text = store::with_configuration_hint(text);
                 match failed {
-                    AgentError::Backup(why) => (code, protocol::append_reason(&text, why.reason())),
+                    AgentError::Backup(why) => {
+                        (code, protocol::append_failure_reason(&text, why.wait_reason()))
+                    }
                     _ => (code, text),
                 }
             }

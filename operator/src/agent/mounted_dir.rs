@@ -53,7 +53,7 @@ impl BackupJob {
     fn delete_abandoned_uploads(&self, mount: &Path, now: SystemTime) -> io::Result<()> {
         // Clusters with the same name each have a directory named after their UID.
         let of_name = ClusterPath { uid: None, ..self.cluster.clone() };
-        let of_name = mount.join(of_name.directory(self.store.prefix()).to_string());
+        let of_name = mount.join(of_name.store_directory(self.store.prefix()).to_string());
         for folder in read_dir_or_empty(&of_name)? {
             let folder = folder.path();
             let logs = read_dir_or_empty(&folder.join(LOG_DIR))?.into_iter().map(|it| it.path());

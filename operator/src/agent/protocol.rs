@@ -39,7 +39,7 @@ pub const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The alias that selects the newest backup.
 pub const LATEST_BACKUP: &str = "latest";
 /// The value that requests an in-place restore to the highest stored revision. No EtcdBackup can have this name.
-pub(crate) const LATEST_TARGET: &str = "@latest";
+pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
 /// The name of the log archiver's metric that reports the last revision saved to the backup store.
 pub(crate) const SAVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
@@ -107,7 +107,7 @@ const REASON_SEPARATOR: &str = "\nreason=";
 
 /// The termination message of an agent that has succeeded.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SuccessMessage {
+pub(crate) struct AgentSuccessMessage {
     #[serde(flatten)]
     pub(crate) done: AgentOutcome,
     /// The revision and time that a fetch agent restored. `None` for other agents, and in messages from older versions.
@@ -115,7 +115,7 @@ pub(crate) struct SuccessMessage {
     pub(crate) reached: Option<RestoredState>,
 }
 
-impl From<AgentOutcome> for SuccessMessage {
+impl From<AgentOutcome> for AgentSuccessMessage {
     fn from(done: AgentOutcome) -> Self {
         Self { done, reached: None }
     }
@@ -132,12 +132,12 @@ pub(crate) struct RestoredState {
     pub(crate) skipped: Vec<String>,
 }
 
-pub(super) fn append_reason(message: &str, reason: BackupWaitReason) -> String {
+pub(super) fn append_failure_reason(message: &str, reason: BackupWaitReason) -> String {
     format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
 /// Splits an agent's failure message into its text and its reason code. Only current agents append such a code.
-pub(crate) fn split_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
+pub(crate) fn split_failure_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
     let Some((text, name)) = message.rsplit_once(REASON_SEPARATOR) else { return (message, None) };
     let reason = serde_json::from_value(Value::from(name.trim()));
     (text, Some(reason.unwrap_or(BackupWaitReason::AttemptFailed)))
@@ -150,10 +150,10 @@ mod tests {
     #[test]
     fn the_reason_does_not_depend_on_the_text() {
         let text = "failed to store a\nreason=MemberUnavailable";
-        let message = append_reason(text, BackupWaitReason::UploadFailed);
-        assert_eq!(split_reason(&message), (text, Some(BackupWaitReason::UploadFailed)));
-        assert_eq!(split_reason("Evicted: full"), ("Evicted: full", None));
-        let unknown = split_reason("x\nreason=OfANewerBuild");
+        let message = append_failure_reason(text, BackupWaitReason::UploadFailed);
+        assert_eq!(split_failure_reason(&message), (text, Some(BackupWaitReason::UploadFailed)));
+        assert_eq!(split_failure_reason("Evicted: full"), ("Evicted: full", None));
+        let unknown = split_failure_reason("x\nreason=OfANewerBuild");
         assert_eq!(unknown, ("x", Some(BackupWaitReason::AttemptFailed)));
     }
 }

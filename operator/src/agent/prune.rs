@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     api::Keep,
-    restorable::{DataCopies, RestorableRevisions},
+    restorable::{DataCopyRevisions, RestorableRevisions},
 };
 
 /// A snapshot without a manifest is deleted once it is this old.
@@ -108,7 +108,7 @@ async fn find_prunable_files(
         let times = backups.iter().map(|it| it.manifest.time).collect();
         let mut kept = backups_after_log_gaps(backups, &files, job);
         kept.extend(retained_backups(&times, rule));
-        kept.extend(base_backup_time(&times, job));
+        kept.extend(oldest_needed_backup_time(&times, job));
         kept
     };
     // A backup without its snapshot must not displace one that can be restored. It is kept too, because the snapshot
@@ -127,7 +127,7 @@ async fn find_prunable_files(
 
 /// Returns the time of the backup that the oldest point-in-time restore starts from: the newest backup that is at least
 /// `job.log_hours` old, or the oldest backup if all are younger.
-fn base_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
+fn oldest_needed_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }
@@ -157,10 +157,10 @@ fn backups_after_log_gaps(
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
-        let restorable = RestorableRevisions::from_copies(DataCopies {
+        let restorable = RestorableRevisions::from_copies(DataCopyRevisions {
             snapshots,
             log: spans.collect(),
-            ..DataCopies::default()
+            ..DataCopyRevisions::default()
         });
         // Point-in-time recovery does not depend on a backup that no log continues.
         let ranges = restorable.ranges.iter();
@@ -188,9 +188,10 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::log::LogSpan, *};
+    use super::{super::log::LogFileRange, *};
     use crate::agent::fixtures::{
-        HISTORY, cluster_dir, manifest, memory_store, parse_job, put, time_at_hour,
+        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+        time_at_hour,
     };
 
     #[test]
@@ -213,17 +214,18 @@ mod tests {
         let store = memory_store();
         for (hour, revision) in [(1, 10_i64), (2, 20), (3, 30), (4, 40), (5, 50)] {
             let mut manifest =
-                manifest(&revision.to_string(), time_at_hour(hour), revision, HISTORY);
+                manifest_json(&revision.to_string(), time_at_hour(hour), revision, TEST_HISTORY_ID);
             manifest["scheduled"] = true.into();
             let file = cluster_dir().join(format!("20261220T{hour:02}0000Z-{revision}-x.json"));
-            put(&store, &file, manifest).await;
+            put_text_file(&store, &file, manifest).await;
         }
         // The log has a gap between revisions 22 and 30.
         let log_file = |first, last| {
-            LogSpan { first, last, until: time_at_hour(5) }.file_path(&cluster_dir(), HISTORY)
+            LogFileRange { first, last, until: time_at_hour(5) }
+                .file_path(&cluster_dir(), TEST_HISTORY_ID)
         };
-        put(&store, &log_file(11, 22), "x").await;
-        put(&store, &log_file(31, 50), "x").await;
+        put_text_file(&store, &log_file(11, 22), "x").await;
+        put_text_file(&store, &log_file(31, 50), "x").await;
         let job: BackupJob = parse_job("--name n --time 2026-12-20T06:00:00Z --log-hours 24");
         let rule = Keep { last: 1, daily: 0, weekly: 0 };
         let prunable = async |job: &BackupJob| {
@@ -236,7 +238,7 @@ mod tests {
         assert_eq!(prunable(&BackupJob { name: "20".to_owned(), ..job.clone() }).await, ["40"]);
 
         // Backups 30 to 50 have lost their snapshots, so 20 is the only one that can be restored.
-        put(&store, &cluster_dir().join("20261220T020000Z-20-x.db"), "x").await;
+        put_text_file(&store, &cluster_dir().join("20261220T020000Z-20-x.db"), "x").await;
         assert_eq!(prunable(&job).await, ["40"]);
 
         // Without the second log file, nothing continues backups 30 and 40.

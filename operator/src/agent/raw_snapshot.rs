@@ -15,8 +15,8 @@ use tracing::info;
 use super::{
     AgentContext, FetchJob, Manifest,
     fetch_error::{FetchError, RawSnapshotError},
-    manifest::PLAIN_FORMAT_VERSION,
-    packing::Identities,
+    manifest::PLAIN_MANIFEST_VERSION,
+    packing::DecryptionKeys,
     snapshot::{PAGE_ALIGNMENT_BYTES, SnapshotError, VerifiedSnapshot},
     staging::{
         FETCHED_SNAPSHOT_FILE, check_supported_format, download_to_staging, rewrite_snapshot,
@@ -38,32 +38,32 @@ pub(super) async fn fetch_raw_snapshot(
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<Manifest, FetchError> {
-    let paths = candidate_paths(&job.store, file);
+    let paths = candidate_store_paths(&job.store, file);
     let folder: Path = paths[0].parts().take(paths[0].parts().count().saturating_sub(1)).collect();
     let store = open_store(&job.store, &folder, context).await?;
     let found = find_snapshot_file(&store, &paths, &folder).await?;
     info!(file = %found.location, bytes = found.size, "fetching");
     let header = read_meta_pages(&store, &found).await?;
     let path = &found.location;
-    let keys = Identities::load(&job.identities, &*context.folder).await?;
+    let keys = DecryptionKeys::load(&job.identities, &*context.folder).await?;
     let verify = |checked| allow_missing_checksum(checked, path);
     let checked =
         download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
     if checked.is_none() && header != read_meta_pages(&store, &found).await? {
         return Err(RawSnapshotError::InUse(found.location.to_string()).into());
     }
-    let found = StagedDatabase {
+    let found = StagedDatabaseInfo {
         name: file.trim().to_owned(),
         path: found.location.to_string(),
         size: found.size,
         modified: Timestamp::from_second(found.last_modified.timestamp()).unwrap_or_default(),
         sha256: checked.map(|it| it.sha256).unwrap_or_default(),
     };
-    validate_and_rewrite(job, found, edit, staging).await
+    validate_and_rewrite_database(job, found, edit, staging).await
 }
 
 /// Describes a downloaded etcd database file. Used in place of a manifest for data that the operator did not back up.
-pub(super) struct StagedDatabase {
+pub(super) struct StagedDatabaseInfo {
     /// The database's path as the user wrote it. Used as the backup's name in messages.
     pub(super) name: String,
     pub(super) path: String,
@@ -73,20 +73,20 @@ pub(super) struct StagedDatabase {
 }
 
 /// Validates the staged database, rewrites it according to `edit`, and returns a manifest that describes it.
-pub(super) async fn validate_and_rewrite(
+pub(super) async fn validate_and_rewrite_database(
     job: &FetchJob,
-    found: StagedDatabase,
+    found: StagedDatabaseInfo,
     edit: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
 ) -> Result<Manifest, FetchError> {
-    let StagedDatabase { name, path, size, modified, sha256 } = found;
+    let StagedDatabaseInfo { name, path, size, modified, sha256 } = found;
     let unreadable = |failed| FetchError::Unreadable(name.clone(), failed);
     let database =
         Database::open(staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await.map_err(unreadable)?;
     let summary = DatabaseMetadata::read(&database).await.map_err(unreadable)?;
     let keys = hash_kv(&database).await.map_err(unreadable)?;
     let backup = Manifest {
-        format: PLAIN_FORMAT_VERSION,
+        format: PLAIN_MANIFEST_VERSION,
         name: name.clone(),
         time: modified,
         revision: keys.revision,
@@ -112,7 +112,7 @@ pub(super) async fn validate_and_rewrite(
 }
 
 /// Returns the store paths to try for `file`: `PREFIX/file`, then plain `file` in case the user included the prefix.
-pub(super) fn candidate_paths(store: &Store, file: &str) -> Vec<Path> {
+pub(super) fn candidate_store_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
     let (prefix, own) = (path_segments(store.prefix()), path_segments(file));

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 
 use super::{
-    AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_TARGET,
+    AgentContext, AgentOutcome, BackupJob, LATEST_BACKUP, LATEST_RESTORE_TARGET,
     backup_error::BackupError,
     fetch_error::FetchError,
     find::{BackupQuery, select_backup},
-    packing::Identities,
+    packing::DecryptionKeys,
 };
 
 /// Checks that the restore planned after this backup (`job.leads_to` or `job.opens`) can find and decrypt its data.
@@ -29,8 +29,8 @@ pub(super) async fn check_restore_target(
     };
     let reader = outcome.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
     let check = async {
-        let keys = &Identities::load(&job.identities, &*context.folder).await?;
-        let name = job.opens.as_deref().filter(|it| *it != LATEST_TARGET);
+        let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;
+        let name = job.opens.as_deref().filter(|it| *it != LATEST_RESTORE_TARGET);
         let query = BackupQuery {
             from: name.unwrap_or(LATEST_BACKUP),
             by_name: name.is_some(),
@@ -42,7 +42,7 @@ pub(super) async fn check_restore_target(
         };
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
-        found.check_keys(store, keys).await
+        found.check_keys_can_decrypt(store, keys).await
     };
     match check.await {
         Ok(()) => outcome,

@@ -8,12 +8,12 @@ use jiff::{Timestamp, civil::ISOWeekDate, tz::TimeZone};
 
 use crate::api::Keep;
 
-pub type RetainedBackups = BTreeSet<Timestamp>;
+pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 
 /// Returns which of the backups taken at `times` to keep: the `rule.last` newest, plus the last backup of each of
 /// `rule.daily` days and `rule.weekly` weeks. These are the most recent UTC days and weeks that have a backup.
 #[must_use]
-pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackups {
+pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
     let days = last_per_period(times, rule.daily, |time| utc_datetime(time).date());
     let weeks = last_per_period(times, rule.weekly, |time| {

@@ -9,8 +9,8 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     catalog::{MAX_LISTED_BACKUPS, StoredBackup},
     fetch_error::FetchError,
-    log::{HistoryId, LogChain, LogFileEntry, RevisionFingerprint, build_log_chain},
-    packing::{Identities, decrypt_stream, read_chunks},
+    log::{HistoryId, LogChain, LogFileRangeAndPath, RevisionFingerprint, build_log_chain},
+    packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     protocol::RestoredState,
     staging::MAX_CONCURRENT_DOWNLOADS,
 };
@@ -33,7 +33,11 @@ pub(super) struct RestoreSelection {
 
 impl RestoreSelection {
     /// Returns a selection that restores the backup `stored`, then replays the change log `files` up to revision `to`.
-    pub(super) fn with_log_files(stored: StoredBackup, files: Vec<LogFileEntry>, to: i64) -> Self {
+    pub(super) fn with_log_files(
+        stored: StoredBackup,
+        files: Vec<LogFileRangeAndPath>,
+        to: i64,
+    ) -> Self {
         let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
         let time = whole.chain([stored.manifest.time]).max();
         let log = files.into_iter().map(|(_, file)| file).collect();
@@ -47,19 +51,19 @@ impl RestoreSelection {
     }
 
     /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
-    pub(super) async fn check_keys(
+    pub(super) async fn check_keys_can_decrypt(
         &self,
         store: &Arc<dyn ObjectStore>,
-        keys: &Identities,
+        keys: &DecryptionKeys,
     ) -> Result<(), FetchError> {
         let open = async |file: Path| {
-            let opened = decrypt_stream(read_chunks(store, &file), keys).await;
+            let opened = decrypt_stream(stream_raw_file(store, &file), keys).await;
             opened.map(drop).map_err(|why| FetchError::from_unpack_error(&file, why))
         };
         let backup = &self.stored.manifest;
         if !backup.recipients.is_empty() {
             let opened = open(self.stored.snapshot_path()).await;
-            opened.map_err(|why| why.with_backup_context(backup))?;
+            opened.map_err(|why| why.with_backup_name_and_keys(backup))?;
         }
         let mut log = self.log.clone();
         log.retain(|it| RevisionFingerprint::from_path(it).is_some());
@@ -74,16 +78,16 @@ impl From<StoredBackup> for RestoreSelection {
     }
 }
 
-pub(super) type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileEntry>>;
+pub(super) type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileRangeAndPath>>;
 
 pub(super) fn history_id_of(backup: &StoredBackup) -> Option<HistoryId> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
-pub(super) fn log_files_for<'a>(
+pub(super) fn log_files_of_same_history<'a>(
     backup: &StoredBackup,
     log: &'a LogFilesByHistory,
-) -> &'a [LogFileEntry] {
+) -> &'a [LogFileRangeAndPath] {
     let files = history_id_of(backup).and_then(|it| log.get(&it));
     files.map_or(&[], Vec::as_slice)
 }
@@ -94,7 +98,8 @@ pub(super) fn select_with_remaining_log(
     log: &LogFilesByHistory,
 ) -> RestoreSelection {
     let revision = stored.manifest.revision;
-    let LogChain { files, last } = build_log_chain(log_files_for(&stored, log), revision, i64::MAX);
+    let LogChain { files, last } =
+        build_log_chain(log_files_of_same_history(&stored, log), revision, i64::MAX);
     RestoreSelection {
         to: Some(last).filter(|last| *last > revision),
         ..RestoreSelection::with_log_files(stored, files, last)

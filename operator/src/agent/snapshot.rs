@@ -125,12 +125,12 @@ async fn receive_and_verify(
 
 /// Returns a writer with a part size suitable for a file of `size` bytes. The file appears only once it is complete.
 pub(super) fn multipart_writer(store: &Arc<dyn ObjectStore>, file: &Path, size: u64) -> BufWriter {
-    let part = usize::try_from(part_size(size)).unwrap_or(usize::MAX);
+    let part = usize::try_from(upload_part_size(size)).unwrap_or(usize::MAX);
     BufWriter::with_capacity(Arc::clone(store), file.clone(), part)
         .with_max_concurrency(MAX_CONCURRENT_PARTS)
 }
 
-fn part_size(size: u64) -> u64 {
+fn upload_part_size(size: u64) -> u64 {
     size.div_ceil(MAX_UPLOAD_PARTS).next_multiple_of(1 << 20).max(MIN_PART_BYTES)
 }
 
@@ -187,11 +187,11 @@ mod tests {
 
     #[test]
     fn part_size_grows_to_stay_within_the_part_limit() {
-        assert_eq!((part_size(0), part_size(1 << 30)), (8 << 20, 8 << 20));
+        assert_eq!((upload_part_size(0), upload_part_size(1 << 30)), (8 << 20, 8 << 20));
         for size in [75_u64 << 30, 100 << 30, 5 << 40] {
-            assert!(size.div_ceil(part_size(size)) <= 9_000, "{size}");
+            assert!(size.div_ceil(upload_part_size(size)) <= 9_000, "{size}");
         }
-        assert_eq!(part_size(100 << 30), 12 << 20);
+        assert_eq!(upload_part_size(100 << 30), 12 << 20);
     }
 
     /// A fake bucket that rejects every upload part and records whether the upload was aborted.

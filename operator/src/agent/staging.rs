@@ -10,7 +10,7 @@ use super::{
     SNAPSHOT_FILE,
     fetch_error::{FetchError, RawSnapshotError},
     log::{LOG_DIR, replay_log},
-    packing::{Identities, decrypt_stream, read_chunks, unpack_stream},
+    packing::{DecryptionKeys, decrypt_stream, stream_raw_file, unpack_stream},
     snapshot::{self, ChecksumVerifier, SnapshotError, VerifiedSnapshot},
 };
 use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_replay};
@@ -37,7 +37,7 @@ const DOWNLOAD_BUFFER_BYTES: usize = 1 << 20;
 pub(super) async fn download_log_files(
     store: &Arc<dyn ObjectStore>,
     files: Vec<Path>,
-    keys: &Identities,
+    keys: &DecryptionKeys,
     staging: &Arc<dyn ObjectStore>,
 ) -> Result<Vec<Path>, FetchError> {
     if !files.is_empty() {
@@ -50,7 +50,8 @@ pub(super) async fn download_log_files(
             BufWriter::with_capacity(Arc::clone(staging), to.clone(), DOWNLOAD_BUFFER_BYTES);
         let copied = async {
             let read = |why| FetchError::from_unpack_error(&from, why);
-            let mut chunks = decrypt_stream(read_chunks(store, &from), keys).await.map_err(read)?;
+            let mut chunks =
+                decrypt_stream(stream_raw_file(store, &from), keys).await.map_err(read)?;
             while let Some(chunk) = chunks.try_next().await.map_err(read)? {
                 writer.put(chunk).await.map_err(written)?;
             }
@@ -77,7 +78,7 @@ pub(super) fn check_supported_format(header: &[u8], file: &Path) -> Result<(), F
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
     from: &Path,
-    keys: &Identities,
+    keys: &DecryptionKeys,
     staging: &Arc<dyn ObjectStore>,
     name: &str,
     verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
@@ -86,7 +87,7 @@ pub(super) async fn download_to_staging<T>(
     let mut writer = snapshot::multipart_writer(staging, &Path::from(name), 0);
     let copied = async {
         let read = |why| FetchError::from_unpack_error(from, why);
-        let mut chunks = unpack_stream(read_chunks(store, from), keys).await.map_err(read)?;
+        let mut chunks = unpack_stream(stream_raw_file(store, from), keys).await.map_err(read)?;
         let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
         while let Some(chunk) = chunks.try_next().await.map_err(read)? {
             if std::mem::take(&mut is_first) {

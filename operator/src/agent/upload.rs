@@ -11,7 +11,7 @@ use super::{
     Manifest,
     backup_error::BackupError,
     manifest::{MANIFEST_SUFFIX, replace_suffix},
-    packing::Packer,
+    packing::CompressingEncryptor,
     snapshot,
 };
 
@@ -19,7 +19,7 @@ use super::{
 pub(super) async fn upload_snapshot(
     staging: &Arc<dyn ObjectStore>,
     file: &Path,
-    mut packer: Packer,
+    mut packer: CompressingEncryptor,
     store: &Arc<dyn ObjectStore>,
     manifest: &Manifest,
 ) -> Result<(), BackupError> {

@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::{
     ENCRYPTED_SUFFIX,
     input::{ParsedSpec, spec_schema},
-    prepare_crd, schema,
+    make_crd_installable, schema,
     store::Store,
 };
 
@@ -171,17 +171,18 @@ impl EtcdBackupStatus {
 
 /// The annotation that records when a completed EtcdBackup was requested. A copy of the object gets a new creation
 /// timestamp but keeps this annotation, so the copy still refers to the original backup in the store.
-pub(crate) const ASKED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
+pub(crate) const REQUESTED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {
     /// Returns the time at which the backup was requested: the `asked-at` annotation, or else the creation timestamp.
     pub(crate) fn requested_at(&self) -> Option<Timestamp> {
-        let annotated = self.annotations().get(ASKED_AT_ANNOTATION).and_then(|it| it.parse().ok());
+        let annotated =
+            self.annotations().get(REQUESTED_AT_ANNOTATION).and_then(|it| it.parse().ok());
         annotated.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
     /// Whether this object was copied from another EtcdBackup: its `asked-at` annotation is older than the object.
-    pub(crate) fn is_copy(&self) -> bool {
+    pub(crate) fn is_copied_object(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }
 }
@@ -211,5 +212,5 @@ impl BackupPhase {
 /// The CustomResourceDefinition of [`EtcdBackup`].
 #[must_use]
 pub fn backup_crd() -> CustomResourceDefinition {
-    prepare_crd(EtcdBackup::crd())
+    make_crd_installable(EtcdBackup::crd())
 }

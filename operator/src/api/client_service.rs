@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::{PodMetadata, schema, strict_decode::strict_decode_error};
 
 /// The Service spec fields that control routing, which users cannot set.
-const OPERATOR_MANAGED_FIELDS: [&str; 4] =
+const RESERVED_SERVICE_FIELDS: [&str; 4] =
     ["selector", "publishNotReadyAddresses", "externalName", "ports"];
 
 /// The types allowed for the client Service: all those that get a cluster IP.
@@ -44,7 +44,7 @@ impl ClientService {
                 .push(format!("{path}.metadata has {key}, which is reserved: choose another key"));
         }
         if let Some(field) =
-            OPERATOR_MANAGED_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
+            RESERVED_SERVICE_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
         {
             errors.push(format!(
                 "{path}.spec.{field} is set by the operator: remove it, or create a separate \

@@ -184,7 +184,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         spec.refused = input.collect_errors(|| spec.validation_errors());
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
-            spec.pod_template = spec.pod_template.normalized();
+            spec.pod_template = spec.pod_template.with_spec_fields_hoisted();
         }
         spec.encryption_unclear = wants_encryption && !spec.refused.is_empty();
         Ok(spec)
@@ -217,7 +217,7 @@ impl EtcdCluster {
 /// Identifies a version of a cluster's desired state. It changes when the cluster is edited, paused, resumed, deleted
 /// or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct SpecVersion {
+pub struct DesiredStateVersion {
     pub uid: Option<String>,
     pub generation: Option<i64>,
     /// Whether the cluster has a deletion timestamp.
@@ -226,7 +226,7 @@ pub struct SpecVersion {
     pub paused: bool,
 }
 
-impl SpecVersion {
+impl DesiredStateVersion {
     #[must_use]
     pub fn from_cluster(cluster: &EtcdCluster) -> Self {
         let metadata = &cluster.metadata;

@@ -62,7 +62,7 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
             x25519.push(Box::new(key));
         } else if let Ok(key) = text.parse::<age::pq::Recipient>() {
             post_quantum.push(Box::new(key));
-        } else if has_secret_key(text) {
+        } else if contains_age_secret_key(text) {
             return Err(InvalidRecipients::Secret(at));
         } else {
             return Err(InvalidRecipients::Unknown(at));
@@ -77,7 +77,7 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
 
 /// Whether `text` contains an `age` secret key, either whole or redacted. A Kubernetes Secret's name that only looks
 /// similar, such as `age-secret-key-1`, does not count.
-pub(crate) fn has_secret_key(text: &str) -> bool {
+pub(crate) fn contains_age_secret_key(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
     let is_key = |rest: &str| rest.split('-').any(|part| part.len() > 40);
     text.contains(SECRET_KEY_PREFIX)
@@ -88,12 +88,14 @@ pub(crate) fn has_secret_key(text: &str) -> bool {
 /// reach the user's containers unchanged.
 pub(super) fn redact_secret_keys(written: &mut Value) {
     match written {
-        Value::String(text) if has_secret_key(text) => *text = format!("{SECRET_KEY_PREFIX}…"),
+        Value::String(text) if contains_age_secret_key(text) => {
+            *text = format!("{SECRET_KEY_PREFIX}…")
+        }
         Value::Array(items) => items.iter_mut().for_each(redact_secret_keys),
         Value::Object(fields) => {
             // YAML reads `{KEY}` as the name of a field.
-            if fields.keys().any(|name| has_secret_key(name)) {
-                fields.retain(|name, _| !has_secret_key(name));
+            if fields.keys().any(|name| contains_age_secret_key(name)) {
+                fields.retain(|name, _| !contains_age_secret_key(name));
                 fields.insert(format!("{SECRET_KEY_PREFIX}…"), Value::Bool(true));
             }
             let ours = fields.iter_mut().filter(|(name, _)| !is_pod_template_field(name));
@@ -109,7 +111,7 @@ pub(super) fn mentions_encryption(written: &Value) -> bool {
         ["encryption", "encrypt", "recipients"].iter().any(|it| is_similar_name(name, it))
     };
     match written {
-        Value::String(text) => text.trim().starts_with("age1") || has_secret_key(text),
+        Value::String(text) => text.trim().starts_with("age1") || contains_age_secret_key(text),
         Value::Array(items) => items.iter().any(mentions_encryption),
         Value::Object(fields) => fields.iter().any(|(name, value)| {
             let is_off = matches!(value, Value::Null | Value::Bool(false));

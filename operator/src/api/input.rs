@@ -20,7 +20,7 @@ use crate::k8s::quantity;
 const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
 /// Fields that users may set by giving a scalar to the parent object: `storage: 8Gi` means `storage: {size: 8Gi}`.
-const SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
+const SCALAR_SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
@@ -91,7 +91,7 @@ impl ParsedSpec {
 struct SpecParser<'a>(&'a mut Vec<SpecError>);
 
 impl SpecParser<'_> {
-    fn reject(&mut self, path: &str, message: String) -> Option<Value> {
+    fn record_field_error(&mut self, path: &str, message: String) -> Option<Value> {
         self.0.push(SpecError { path: path.to_owned(), message });
         None
     }
@@ -131,19 +131,19 @@ impl SpecParser<'_> {
             Value::Bool(false) => return None,
             Value::Bool(true) => Map::new(),
             bare => {
-                let shorthand = SHORTHAND_FIELDS.into_iter().find(|name| has(name));
+                let shorthand = SCALAR_SHORTHAND_FIELDS.into_iter().find(|name| has(name));
                 let Some(name) = shorthand.filter(|_| can_be_shorthand(&bare, path)) else {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
                     let message = format!("{path} is {bare}: expected an object (fields: {names})");
-                    return self.reject(path, message);
+                    return self.record_field_error(path, message);
                 };
                 Map::from_iter([(name.to_owned(), bare)])
             }
         };
         let before = self.0.len();
         let mut read = Map::new();
-        for (name, value) in drop_duplicate_defaults(written, schema) {
+        for (name, value) in drop_shadowing_defaults(written, schema) {
             let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
@@ -159,7 +159,7 @@ impl SpecParser<'_> {
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
             Some(_) if self.0.len() > before => None,
-            Some(name) => self.reject(path, format!("{path}.{name} is missing")),
+            Some(name) => self.record_field_error(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }
     }
@@ -180,14 +180,14 @@ impl SpecParser<'_> {
         let Some((meant, schema)) = known.iter().find(|(it, _)| is_similar_name(&name, it)) else {
             let names = known.keys().cloned().collect::<Vec<_>>().join(", ");
             let message = format!("{path}.{name} is not a valid field: expected one of {names}");
-            self.reject(&format!("{path}.{name}"), message);
+            self.record_field_error(&format!("{path}.{name}"), message);
             return None;
         };
         if meant.eq_ignore_ascii_case(&name) {
             return Some((meant.clone(), schema));
         }
         let message = format!("{path}.{name} is not a valid field: did you mean {meant}?");
-        self.reject(&format!("{path}.{meant}"), message);
+        self.record_field_error(&format!("{path}.{meant}"), message);
         None
     }
 
@@ -198,8 +198,10 @@ impl SpecParser<'_> {
         };
         if schema["maxItems"].as_u64().is_some_and(|max| items.len() as u64 > max) {
             let max = &schema["maxItems"];
-            return self
-                .reject(path, format!("{path} has {} items: the maximum is {max}", items.len()));
+            return self.record_field_error(
+                path,
+                format!("{path} has {} items: the maximum is {max}", items.len()),
+            );
         }
         let items = items.into_iter().enumerate();
         let items = items.filter_map(|(at, item)| {
@@ -222,15 +224,18 @@ impl SpecParser<'_> {
         let fits = |it: &i64| min.is_none_or(|min| *it >= min) && max.is_none_or(|max| *it <= max);
         match number.filter(fits) {
             Some(number) => Some(json!(number)),
-            None => self.reject(path, format!("{path} is {value}: write {expected}")),
+            None => self.record_field_error(path, format!("{path} is {value}: write {expected}")),
         }
     }
 
     fn parse_quantity(&mut self, value: &Value, path: &str) -> Option<Value> {
-        let text = value.as_str().map_or_else(|| value.to_string(), quantity::normalize);
+        let text = value.as_str().map_or_else(|| value.to_string(), quantity::normalize_spelling);
         match quantity::to_thousandths(&Quantity(text.clone())) {
             Some(_) => Some(Value::String(text)),
-            None => self.reject(path, format!("{path} is {value}: write a quantity such as 8Gi")),
+            None => self.record_field_error(
+                path,
+                format!("{path} is {value}: write a quantity such as 8Gi"),
+            ),
         }
     }
 
@@ -240,7 +245,7 @@ impl SpecParser<'_> {
             (Value::Bool(_), _) => Some(value.clone()),
             (_, "true" | "yes" | "on") => Some(json!(true)),
             (_, "false" | "no" | "off") => Some(json!(false)),
-            _ => self.reject(path, format!("{path} is {value}: write true or false")),
+            _ => self.record_field_error(path, format!("{path} is {value}: write true or false")),
         }
     }
 
@@ -253,7 +258,10 @@ impl SpecParser<'_> {
             Value::String(text) if is_verbatim => text,
             Value::String(text) => text.trim().to_owned(),
             Value::Bool(_) | Value::Number(_) => value.to_string(),
-            other => return self.reject(path, format!("{path} is {other}: expected a string")),
+            other => {
+                return self
+                    .record_field_error(path, format!("{path} is {other}: expected a string"));
+            }
         };
         if let Some(choices) = choices {
             let mut known = choices.iter().filter_map(Value::as_str);
@@ -262,16 +270,18 @@ impl SpecParser<'_> {
             }
             let last = known.next_back().unwrap_or_default();
             let rest = known.collect::<Vec<_>>().join(", ");
-            return self.reject(path, format!("{path} is {text:?}: write {rest} or {last}"));
+            return self
+                .record_field_error(path, format!("{path} is {text:?}: write {rest} or {last}"));
         }
         let length = text.chars().count() as u64;
         if schema["minLength"].as_u64().is_some_and(|min| length < min) {
-            return self.reject(path, format!("{path} is empty"));
+            return self.record_field_error(path, format!("{path} is empty"));
         }
         match schema["maxLength"].as_u64().filter(|max| length > *max) {
-            Some(max) => {
-                self.reject(path, format!("{path} has {length} characters: the maximum is {max}"))
-            }
+            Some(max) => self.record_field_error(
+                path,
+                format!("{path} has {length} characters: the maximum is {max}"),
+            ),
             None => Some(Value::String(text)),
         }
     }
@@ -279,7 +289,7 @@ impl SpecParser<'_> {
 
 /// Removes defaults that would override a field that the user wrote in the wrong case. For example, if the user writes
 /// `Size`, an older CRD makes the API server add a default `size` next to it. This function removes that `size`.
-fn drop_duplicate_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
+fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {
         written.get(*name) == known[*name].get("default")
@@ -314,7 +324,8 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
         };
         return number.trim().parse::<i64>().ok()?.checked_mul(scale);
     }
-    let amount = quantity::to_thousandths(&Quantity(quantity::normalize(&text.replace('_', ""))))?;
+    let amount =
+        quantity::to_thousandths(&Quantity(quantity::normalize_spelling(&text.replace('_', ""))))?;
     i64::try_from(amount / 1000).ok().filter(|_| amount % 1000 == 0)
 }
 

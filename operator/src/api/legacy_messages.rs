@@ -28,18 +28,18 @@ pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
 }
 
 /// Whether `message`, the error from looking up the backup to restore, reports a failed Kubernetes API request.
-pub(crate) fn is_transient(message: &str) -> bool {
+pub(crate) fn is_api_request_failure(message: &str) -> bool {
     message.starts_with("failed to")
 }
 
 /// Whether the conditions say that a restore is being reverted.
-pub(crate) fn is_reverting(status: &EtcdClusterStatus) -> bool {
+pub(crate) fn reports_restore_reverting(status: &EtcdClusterStatus) -> bool {
     let text = "taken back: the cluster starts as it was once the first member has stopped";
     status.conditions.iter().any(|it| it.type_ == PROGRESSING && it.message.contains(text))
 }
 
 /// Why the last attempt of a restore failed, according to the conditions.
-pub(crate) fn restore_failure(status: &EtcdClusterStatus) -> Option<String> {
+pub(crate) fn reported_restore_failure(status: &EtcdClusterStatus) -> Option<String> {
     let degraded =
         status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
     let failure =
@@ -48,7 +48,7 @@ pub(crate) fn restore_failure(status: &EtcdClusterStatus) -> Option<String> {
 }
 
 /// Whether any condition message mentions the `recover-quorum` annotation, which approves a quorum recovery.
-pub(crate) fn offers_recovery(status: &EtcdClusterStatus) -> bool {
+pub(crate) fn mentions_quorum_recovery(status: &EtcdClusterStatus) -> bool {
     status.conditions.iter().any(|it| it.message.contains("etcd.etcd.io/recover-quorum"))
 }
 
@@ -96,8 +96,13 @@ mod tests {
         let reverting = "the backup is being restored (taken back: the cluster starts as it was once the first member \
                          has stopped)";
         let advice = "recover from demo-1: `kubectl annotate etcdcluster demo etcd.etcd.io/recover-quorum=c/1`";
-        let read =
-            |status| (restore_failure(&status), is_reverting(&status), offers_recovery(&status));
+        let read = |status| {
+            (
+                reported_restore_failure(&status),
+                reports_restore_reverting(&status),
+                mentions_quorum_recovery(&status),
+            )
+        };
         assert_eq!(
             read(with_condition(DEGRADED, failed)),
             (Some("no bucket".into()), false, false)

@@ -52,13 +52,13 @@ pub enum InvalidWindow {
 
 /// The largest daylight saving shift of any time zone.
 const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
-const SECOND: SignedDuration = SignedDuration::from_secs(1);
+const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Limit on the number of start times examined to decide whether a maintenance window is open. In the worst case, a
 /// schedule fires every minute during the four hours around the current time (`MAX_DST_SHIFT` on each side).
 const MAX_CRON_OCCURRENCES: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WindowState {
+pub(crate) enum MaintenanceWindowState {
     Open,
     /// The window is closed. Holds the next opening time, if there is one.
     Closed(Option<Timestamp>),
@@ -69,7 +69,7 @@ impl MaintenanceWindow {
     ///
     /// # Errors
     /// Fails if the schedule, duration or time zone is invalid.
-    pub(crate) fn state_at(&self, now: Timestamp) -> Result<WindowState, InvalidWindow> {
+    pub(crate) fn state_at(&self, now: Timestamp) -> Result<MaintenanceWindowState, InvalidWindow> {
         let (schedule, length, zone) = self.parse_fields()?;
         // `Schedule` has no time zone support, so evaluate it on local wall-clock time as if that were UTC.
         let wall = |time: Timestamp| {
@@ -83,7 +83,7 @@ impl MaintenanceWindow {
         // When clocks go back, a local hour repeats. A window that opened during that hour stays open.
         let (from, until) = (wall(now) - MAX_DST_SHIFT, wall(now) + MAX_DST_SHIFT);
         let earlier = successors(schedule.last_at_or_before(until), |it| {
-            schedule.last_at_or_before(*it - SECOND)
+            schedule.last_at_or_before(*it - ONE_SECOND)
         });
         let opened =
             earlier.take(MAX_CRON_OCCURRENCES).find(|it| instant(*it).is_some_and(|it| it <= now));
@@ -91,8 +91,8 @@ impl MaintenanceWindow {
         let later = successors(schedule.next_after(from), |it| schedule.next_after(*it));
         let opens = || later.take(MAX_CRON_OCCURRENCES).filter_map(instant).find(|it| *it > now);
         Ok(match ends {
-            Some(ends) if now < ends => WindowState::Open,
-            _ => WindowState::Closed(opens()),
+            Some(ends) if now < ends => MaintenanceWindowState::Open,
+            _ => MaintenanceWindowState::Closed(opens()),
         })
     }
 
@@ -115,7 +115,7 @@ impl MaintenanceWindow {
 
 impl Maintenance {
     /// Returns a warning for each window whose cron schedule never fires.
-    pub(crate) fn never_opening_warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn never_open_window_warnings(&self) -> impl Iterator<Item = String> {
         let schedules = self.windows.iter().map(|window| &window.schedule);
         let never = schedules.filter(|it| it.parse::<Schedule>().is_ok_and(|it| it.never_fires()));
         never.map(|schedule| format!(
@@ -124,12 +124,14 @@ impl Maintenance {
     }
 
     /// Returns whether any window is open at `now` or, if not, when the next one opens. Ignores invalid windows.
-    pub(crate) fn state_at(&self, now: Timestamp) -> WindowState {
+    pub(crate) fn state_at(&self, now: Timestamp) -> MaintenanceWindowState {
         let states = self.windows.iter().filter_map(|window| window.state_at(now).ok());
-        states.fold(WindowState::Closed(None), |all, next| match (all, next) {
-            (WindowState::Open, _) | (_, WindowState::Open) => WindowState::Open,
-            (WindowState::Closed(one), WindowState::Closed(other)) => {
-                WindowState::Closed([one, other].into_iter().flatten().min())
+        states.fold(MaintenanceWindowState::Closed(None), |all, next| match (all, next) {
+            (MaintenanceWindowState::Open, _) | (_, MaintenanceWindowState::Open) => {
+                MaintenanceWindowState::Open
+            }
+            (MaintenanceWindowState::Closed(one), MaintenanceWindowState::Closed(other)) => {
+                MaintenanceWindowState::Closed([one, other].into_iter().flatten().min())
             }
         })
     }
@@ -144,38 +146,43 @@ mod tests {
         MaintenanceWindow { schedule, duration, time_zone: zone.map(str::to_owned) }
     }
 
-    fn state(schedule: &str, duration: &str, zone: Option<&str>, now: &str) -> WindowState {
+    fn state(
+        schedule: &str,
+        duration: &str,
+        zone: Option<&str>,
+        now: &str,
+    ) -> MaintenanceWindowState {
         window(schedule, duration, zone).state_at(now.parse().expect("a time")).expect("a window")
     }
 
-    fn closed(until: &str) -> WindowState {
-        WindowState::Closed(Some(until.parse().expect("a time")))
+    fn closed(until: &str) -> MaintenanceWindowState {
+        MaintenanceWindowState::Closed(Some(until.parse().expect("a time")))
     }
 
     #[test]
     fn a_window_opens_and_closes() {
         let saturdays = |now| state("0 2 * * 6", "4h", None, now);
         assert_eq!(saturdays("2026-12-26T01:59:59Z"), closed("2026-12-26T02:00:00Z"));
-        assert_eq!(saturdays("2026-12-26T02:00:00Z"), WindowState::Open);
-        assert_eq!(saturdays("2026-12-26T05:59:59Z"), WindowState::Open);
+        assert_eq!(saturdays("2026-12-26T02:00:00Z"), MaintenanceWindowState::Open);
+        assert_eq!(saturdays("2026-12-26T05:59:59Z"), MaintenanceWindowState::Open);
         assert_eq!(saturdays("2026-12-26T06:00:00Z"), closed("2027-01-02T02:00:00Z"));
     }
 
     #[test]
     fn a_window_follows_local_time_across_dst() {
         let berlin = |now| state("0 2 * * *", "1h", Some("Europe/Berlin"), now);
-        assert_eq!(berlin("2026-12-24T01:30:00Z"), WindowState::Open);
-        assert_eq!(berlin("2026-07-24T00:30:00Z"), WindowState::Open);
+        assert_eq!(berlin("2026-12-24T01:30:00Z"), MaintenanceWindowState::Open);
+        assert_eq!(berlin("2026-07-24T00:30:00Z"), MaintenanceWindowState::Open);
         assert_eq!(berlin("2026-07-24T01:30:00Z"), closed("2026-07-25T00:00:00Z"));
         // On this day there is no 02:00: the clocks go from there to 03:00.
         assert_eq!(berlin("2026-03-29T01:30:00Z"), closed("2026-03-30T00:00:00Z"));
         let night = |now| state("0 22 * * 6", "8h", Some("Europe/Berlin"), now);
-        assert_eq!(night("2026-03-29T03:59:00Z"), WindowState::Open);
+        assert_eq!(night("2026-03-29T03:59:00Z"), MaintenanceWindowState::Open);
         assert_eq!(night("2026-03-29T04:00:00Z"), closed("2026-04-04T20:00:00Z"));
         // On this day, 02:00 occurs twice.
         let early = |now| state("30 2 * * *", "4h", Some("Europe/Berlin"), now);
-        assert_eq!(early("2026-10-25T00:45:00Z"), WindowState::Open);
-        assert_eq!(early("2026-10-25T01:10:00Z"), WindowState::Open);
+        assert_eq!(early("2026-10-25T00:45:00Z"), MaintenanceWindowState::Open);
+        assert_eq!(early("2026-10-25T01:10:00Z"), MaintenanceWindowState::Open);
         assert_eq!(early("2026-10-25T05:30:00Z"), closed("2026-10-26T01:30:00Z"));
     }
 

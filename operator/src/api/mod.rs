@@ -42,7 +42,7 @@ use kube::CustomResourceExt;
 use serde_json::Value;
 
 pub use crate::compat::api::*;
-pub(crate) use backup::ASKED_AT_ANNOTATION;
+pub(crate) use backup::REQUESTED_AT_ANNOTATION;
 pub use backup::{
     BackupPhase, BackupWaitReason, ClusterReference, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
     backup_crd,
@@ -52,20 +52,21 @@ pub use backup_status::{BackupStatus, ContinuousStatus, DrillStatus};
 pub use bootstrap::{BackupReference, Bootstrap, Join, Restore};
 pub use client_service::ClientService;
 pub use cluster::{
-    EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
-    SpecVersion,
+    DesiredStateVersion, EtcdCluster, EtcdClusterSpec, FENCED_ANNOTATION, MAX_CLUSTER_SIZE,
+    PAUSED_ANNOTATION,
 };
 pub use conditions::{AVAILABLE, BACKED_UP, CERTIFICATES_VALID, DEGRADED, PROGRESSING, READY};
 pub(crate) use conditions::{
-    BOOTSTRAPPING, JOINING, MOVED_OUT, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+    REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST,
+    REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
 };
 pub use defragmentation::Defragmentation;
 pub(crate) use encryption::{
-    ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, has_secret_key, parse_recipients,
+    ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, contains_age_secret_key, parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
 pub(crate) use flags::{extra_wal_bytes, render_flags};
-pub(crate) use maintenance::WindowState;
+pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
 pub use network_policy::NetworkPolicyOptions;
 pub use options::{AutoCompactionMode, EtcdOptions, LogLevel};
@@ -75,8 +76,9 @@ pub(crate) use spec_error::SpecError;
 pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
-    AzureStore, Credential, GcsStore, S3Store, STORE_CA_FILE, STORE_CA_KEY, STORE_PROXY,
-    STORE_TOKEN_FILE, SecretReference, ServerSideEncryption, Store, VolumeStore,
+    AzureStore, GcsStore, S3Store, STORE_CA_FILE_ENV_VAR, STORE_CA_KEY, STORE_PROXY_ENV_VAR,
+    STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping, SecretReference, ServerSideEncryption, Store,
+    VolumeStore,
 };
 pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
 pub use user::{Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, user_crd};
@@ -89,19 +91,19 @@ pub(crate) const CRD_REVISION: u32 = 29;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]
-pub fn crd() -> CustomResourceDefinition {
-    prepare_crd(EtcdCluster::crd())
+pub fn cluster_crd() -> CustomResourceDefinition {
+    make_crd_installable(EtcdCluster::crd())
 }
 
 /// Every CustomResourceDefinition that the operator needs.
 #[must_use]
 pub fn crds() -> [CustomResourceDefinition; 3] {
-    [crd(), backup_crd(), user_crd()]
+    [cluster_crd(), backup_crd(), user_crd()]
 }
 
 /// Adds the operator's annotations to `crd` and makes its schema permissive. The annotations stop Argo CD, Flux and
 /// Helm from pruning the CRD, which would delete every object of its kind.
-fn prepare_crd(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+fn make_crd_installable(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let annotations = [
         (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),
         ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),

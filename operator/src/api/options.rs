@@ -107,13 +107,13 @@ impl EtcdOptions {
 
     /// Returns the election timeout in milliseconds, or etcd's default.
     #[must_use]
-    pub fn effective_election_ms(&self) -> i64 {
+    pub fn effective_election_timeout_ms(&self) -> i64 {
         self.election_timeout_ms.unwrap_or(1000)
     }
 
     /// Returns the database quota in bytes, or etcd's default.
     #[must_use]
-    pub fn quota_bytes(&self) -> i64 {
+    pub fn effective_quota_bytes(&self) -> i64 {
         self.quota_backend_bytes.unwrap_or(2 << 30)
     }
 

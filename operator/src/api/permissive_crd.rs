@@ -3,7 +3,7 @@
 //! The reason: if an update is rejected, `kubectl apply --force` and Flux with `force` delete the object and all it
 //! owns. The API server therefore rejects an EtcdCluster `spec` in only two cases: `size` is not an integer (the scale
 //! subresource needs one), or a scalar replaces a group of fields. An EtcdBackup or EtcdUser is rejected if the
-//! previous operator release could not parse it; see [`retained_keywords`].
+//! previous operator release could not parse it; see [`enforced_schema_keywords`].
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
@@ -28,7 +28,8 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 ];
 
 /// An object that has one of these fields may be abbreviated to a scalar, as in `tls: true` or `clusterRef: demo`.
-const SHORTHAND_FIELDS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
+const SHORTHAND_PARENT_MARKER_FIELDS: [&str; 5] =
+    ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
 const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
@@ -38,7 +39,7 @@ const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// Returns the schema validation keywords that the installed CRD of `kind` keeps. They make an operator rollback safe:
 /// older releases cannot list a kind at all if one object is malformed, for example with `clusterRef: demo`.
-fn retained_keywords(kind: &str) -> &'static [&'static str] {
+fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
         "EtcdBackup" => &["type", "required", "enum"],
@@ -52,7 +53,7 @@ fn retained_keywords(kind: &str) -> &'static [&'static str] {
 
 pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceDefinition {
     let mut relaxed = json!(definition);
-    let retained = retained_keywords(&definition.spec.names.kind);
+    let retained = enforced_schema_keywords(&definition.spec.names.kind);
     for version in relaxed["spec"]["versions"].as_array_mut().into_iter().flatten() {
         let scales = version["subresources"]["scale"].is_object();
         let schema = &mut version["schema"]["openAPIV3Schema"];
@@ -68,7 +69,7 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
         strip_validation_rules(&mut schema["properties"]["status"]);
         let spec = &mut schema["properties"]["spec"];
         relax_schema(spec, retained);
-        enforce_type(spec, "object");
+        set_required_schema_type(spec, "object");
         if !retained.contains(&"type") {
             spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
@@ -77,7 +78,7 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
             fields.for_each(|(_, field)| strip_defaults(field));
         }
         if scales {
-            enforce_type(&mut spec["properties"]["size"], "integer");
+            set_required_schema_type(&mut spec["properties"]["size"], "integer");
         }
     }
     serde_json::from_value(relaxed).unwrap_or(definition)
@@ -99,7 +100,7 @@ fn strip_validation_rules(schema: &mut Value) {
     }
 }
 
-fn enforce_type(schema: &mut Value, kind: &str) {
+fn set_required_schema_type(schema: &mut Value, kind: &str) {
     if let Some(schema) = schema.as_object_mut() {
         schema.remove(PRESERVE_UNKNOWN_FIELDS);
         schema.insert("type".to_owned(), json!(kind));
@@ -110,7 +111,8 @@ fn relax_schema(schema: &mut Value, retained: &[&str]) {
     let Some(schema) = schema.as_object_mut() else { return };
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
-    let loses_type = !retained.contains(&"type") && (!is_group || SHORTHAND_FIELDS.iter().any(has));
+    let loses_type = !retained.contains(&"type")
+        && (!is_group || SHORTHAND_PARENT_MARKER_FIELDS.iter().any(has));
     append_type_hint(schema, loses_type);
     let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !retained.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));

@@ -21,7 +21,7 @@ const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA
 const DATA_VOLUME_ALIAS: &str = "data";
 
 /// Fields that are accepted in two places: in `spec.podTemplate.spec`, and directly in `spec.podTemplate` (older).
-const POD_TEMPLATE_FIELDS: [&str; 7] = [
+const TOP_LEVEL_POD_SPEC_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
     "nodeSelector",
@@ -48,13 +48,13 @@ const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
 impl PodTemplate {
     /// Returns a copy in which fields such as `spec.affinity` are moved up to the `PodTemplate` field of the same name.
     #[must_use]
-    pub(crate) fn normalized(&self) -> Self {
-        if !POD_TEMPLATE_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
+    pub(crate) fn with_spec_fields_hoisted(&self) -> Self {
+        if !TOP_LEVEL_POD_SPEC_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
             return self.clone();
         }
         let mut all = json!(self);
         let mut spec = self.spec.clone();
-        for field in POD_TEMPLATE_FIELDS {
+        for field in TOP_LEVEL_POD_SPEC_FIELDS {
             if let Some(value) = spec.remove(field) {
                 all[field] = value;
             }
@@ -91,7 +91,7 @@ impl PodTemplate {
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();
             let mut paths = mounts.filter_map(|it| it["mountPath"].as_str());
-            let taken = paths.find(|path| is_in_operator_mount(path));
+            let taken = paths.find(|path| is_under_reserved_mount_path(path));
             errors.extend(taken.map(|path| {
                 format!(
                     "{prefix}.containers: {path} overlaps a volume that the operator mounts: \
@@ -140,7 +140,7 @@ impl PodTemplate {
         let mut spec = json!(self.spec);
         strip_zero_values(&mut spec);
         if !array_items(&self.spec, "volumes").any(|it| it["name"] == DATA_VOLUME_ALIAS) {
-            resolve_data_alias(&mut spec, data_volume);
+            resolve_data_volume_alias(&mut spec, data_volume);
         }
         if spec["hostNetwork"] == true && spec["dnsPolicy"].is_null() {
             // The node's DNS resolver cannot resolve member names.
@@ -166,7 +166,7 @@ impl PodTemplate {
     }
 }
 
-fn is_in_operator_mount(path: &str) -> bool {
+fn is_under_reserved_mount_path(path: &str) -> bool {
     let mut cleaned = PathBuf::new();
     for component in Path::new(path).components() {
         if component == Component::ParentDir {
@@ -178,7 +178,7 @@ fn is_in_operator_mount(path: &str) -> bool {
     RESERVED_MOUNT_PATHS.iter().any(|mount| cleaned.starts_with(mount))
 }
 
-fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
+fn resolve_data_volume_alias(spec: &mut Value, data_volume: &str) {
     fn array_items_mut<'a>(
         object: &'a mut Value,
         field: &'static str,
@@ -196,12 +196,13 @@ fn resolve_data_alias(spec: &mut Value, data_volume: &str) {
 
 /// Removes empty strings and the `false` values that the API server drops, so that stored and desired specs can match.
 fn strip_zero_values(value: &mut Value) {
-    const OMITTED_WHEN_FALSE: [&str; 7] =
+    const FIELDS_OMITTED_WHEN_FALSE: [&str; 7] =
         ["hostIPC", "hostNetwork", "hostPID", "readOnly", "stdin", "stdinOnce", "tty"];
     match value {
         Value::Object(fields) => {
             fields.retain(|name, value| {
-                *value != "" && !(*value == false && OMITTED_WHEN_FALSE.contains(&name.as_str()))
+                *value != ""
+                    && !(*value == false && FIELDS_OMITTED_WHEN_FALSE.contains(&name.as_str()))
             });
             fields.values_mut().for_each(strip_zero_values);
         }
@@ -305,7 +306,7 @@ mod tests {
     fn top_level_fields_are_also_accepted_under_spec() {
         let template =
             template(json!({"priorityClassName": "high", "nodeSelector": {"disk": "ssd"}}));
-        let normalized = template.normalized();
+        let normalized = template.with_spec_fields_hoisted();
         assert_eq!(normalized.priority_class_name.as_deref(), Some("high"));
         assert_eq!(normalized.node_selector["disk"], "ssd");
         assert!(normalized.spec.is_empty());

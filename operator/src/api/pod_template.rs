@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use super::schema;
 
-const OPERATOR_KEY_PREFIX: &str = "etcd.etcd.io/";
+const OPERATOR_METADATA_KEY_PREFIX: &str = "etcd.etcd.io/";
 
 /// Pod labels that users cannot set, because the pod selector uses them or the StatefulSet controller sets them.
 const RESERVED_LABELS: [&str; 6] = [
@@ -106,10 +106,10 @@ impl PodMetadata {
     pub fn first_reserved_key(&self) -> Option<&str> {
         let mut labels = self.labels.keys();
         let label = labels.find(|key| {
-            key.starts_with(OPERATOR_KEY_PREFIX) || RESERVED_LABELS.contains(&key.as_str())
+            key.starts_with(OPERATOR_METADATA_KEY_PREFIX) || RESERVED_LABELS.contains(&key.as_str())
         });
         let annotation =
-            || self.annotations.keys().find(|key| key.starts_with(OPERATOR_KEY_PREFIX));
+            || self.annotations.keys().find(|key| key.starts_with(OPERATOR_METADATA_KEY_PREFIX));
         label.or_else(annotation).map(String::as_str)
     }
 }

@@ -7,7 +7,7 @@ use std::{fmt, str::FromStr};
 use jiff::Timestamp;
 
 /// Marks a restore request as a revision or time, as in `@812344`. No EtcdBackup name can contain this character.
-pub(crate) const TARGET_PREFIX: char = '@';
+pub(crate) const RESTORE_TARGET_PREFIX: char = '@';
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget {

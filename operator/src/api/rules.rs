@@ -7,20 +7,20 @@ use jiff::{Span, Timestamp};
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
     EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, SpecError,
-    Store, TlsOptions,
+    Store, TlsOptions, contains_age_secret_key,
     flags::{flag_conflict, flag_error},
-    google_audiences, has_secret_key, parse_recipients,
+    google_audiences, parse_recipients,
 };
 
 /// The annotation that the operator sets to stop Argo CD from deleting PVCs. It is rejected in `spec.storage.metadata`.
-const ARGO_SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
+const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
 pub(super) type ValidationErrors = Vec<String>;
 
 impl EtcdClusterSpec {
     pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let pruned = self.storage.metadata.annotations.keys();
-        let pruned = pruned.map(String::as_str).find(|key| *key == ARGO_SYNC_OPTIONS);
+        let pruned = pruned.map(String::as_str).find(|key| *key == ARGO_SYNC_OPTIONS_ANNOTATION);
         let reserved = self.storage.metadata.first_reserved_key().or(pruned).map(|key| {
             format!("spec.storage.metadata has {key}, which is reserved: choose another key")
         });
@@ -66,10 +66,10 @@ impl EtcdOptions {
         let invalid = flags.filter_map(|(name, value)| Some((name, flag_error(name, value)?)));
         let invalid = invalid.map(|(name, why)| format!("spec.options.flags.{name} {why}"));
         let conflict = flag_conflict(&self.flags).map(|why| format!("spec.options.flags: {why}"));
-        invalid.chain(conflict).chain(self.retention_error()).collect()
+        invalid.chain(conflict).chain(self.compaction_retention_error()).collect()
     }
 
-    fn retention_error(&self) -> Option<String> {
+    fn compaction_retention_error(&self) -> Option<String> {
         let retention = self.auto_compaction_retention.as_ref()?;
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
         let number = retention.strip_suffix(['s', 'm', 'h']).unwrap_or(retention);
@@ -108,7 +108,7 @@ impl BackupOptions {
         let mut errors = self.store.validation_errors("spec.backup.store");
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        errors.extend(pasted_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
+        errors.extend(pasted_secret_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
         let age = self.max_age.as_ref();
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = age.filter(|it| !is_age(it)) {
@@ -138,8 +138,8 @@ impl BackupOptions {
 }
 
 /// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
-fn pasted_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
-    secret.filter(|it| has_secret_key(&it.name)).map(|_| {
+fn pasted_secret_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
+    secret.filter(|it| contains_age_secret_key(&it.name)).map(|_| {
         format!(
             "{path}.identitySecretRef contains a secret key, which may have been exposed: store \
          the key in a Secret, and give the name of that Secret here"
@@ -164,7 +164,8 @@ impl Bootstrap {
 impl Restore {
     fn validation_errors(&self) -> ValidationErrors {
         let path = "spec.bootstrap.restore";
-        let mut errors = Vec::from_iter(pasted_key_error(self.identity_secret_ref.as_ref(), path));
+        let mut errors =
+            Vec::from_iter(pasted_secret_key_error(self.identity_secret_ref.as_ref(), path));
         let fields = [
             self.backup_ref.is_some(),
             self.cluster.is_some(),

@@ -8,7 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AVAILABLE, BOOTSTRAPPING, BackupStatus, RestoreStatus, RetentionPolicy, TlsStatus, schema,
+    AVAILABLE, BackupStatus, REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy, TlsStatus,
+    schema,
 };
 
 /// Observed state of the etcd cluster.
@@ -119,7 +120,7 @@ impl EtcdClusterStatus {
     pub(crate) fn is_awaiting_first_members(&self) -> bool {
         let mut conditions = self.conditions.iter();
         let is_bootstrapping =
-            conditions.any(|it| it.type_ == AVAILABLE && it.reason == BOOTSTRAPPING);
+            conditions.any(|it| it.type_ == AVAILABLE && it.reason == REASON_BOOTSTRAPPING);
         let is_new = is_bootstrapping && !self.guest && !self.members.is_empty();
         is_new && self.members.iter().all(|it| it.version.is_none())
     }

@@ -205,7 +205,7 @@ impl Store {
 
     /// Returns the name of the credentials Secret and the keys to read from it.
     #[must_use]
-    pub fn credentials(&self) -> Option<(&str, &'static [Credential])> {
+    pub fn credentials(&self) -> Option<(&str, &'static [SecretKeyMapping])> {
         let s3 = self.s3.as_ref().map(|it| (&it.credentials_secret_ref, S3_CREDENTIALS));
         let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS_CREDENTIALS));
         let azure = self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE_CREDENTIALS));
@@ -262,19 +262,19 @@ impl Store {
 }
 
 /// The environment variable that sets the proxy through which a pod reaches the backup store. Overrides other proxies.
-pub const STORE_PROXY: &str = "STORE_PROXY";
+pub const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
 
 /// The key of the CA bundle in a store's Secret. Agents mount it as a file, because a corporate bundle can be too large
 /// for an environment variable.
 pub const STORE_CA_KEY: &str = "ca.crt";
 /// The agent environment variable with the path of the store's CA bundle.
-pub const STORE_CA_FILE: &str = "STORE_CA_FILE";
+pub const STORE_CA_FILE_ENV_VAR: &str = "STORE_CA_FILE";
 /// The environment variable that gives backup and restore pods the path of their ServiceAccount token for Google.
-pub const STORE_TOKEN_FILE: &str = "STORE_TOKEN_FILE";
+pub const STORE_TOKEN_FILE_ENV_VAR: &str = "STORE_TOKEN_FILE";
 
 /// Maps a key of a store's Secret to an environment variable of the agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Credential {
+pub struct SecretKeyMapping {
     pub key: &'static str,
     /// The environment variable through which the backup or restore pod receives the Secret key's value.
     pub variable: &'static str,
@@ -282,24 +282,31 @@ pub struct Credential {
     pub optional: bool,
 }
 
-const fn credential(key: &'static str, variable: &'static str, optional: bool) -> Credential {
-    Credential { key, variable, optional }
+const fn secret_key_mapping(
+    key: &'static str,
+    variable: &'static str,
+    optional: bool,
+) -> SecretKeyMapping {
+    SecretKeyMapping { key, variable, optional }
 }
 
 /// Passes the Secret's optional `HTTPS_PROXY` key to the backup pod. A Secret is used as the URL may hold a password.
-const PROXY_CREDENTIAL: Credential = credential("HTTPS_PROXY", STORE_PROXY, true);
+const PROXY_CREDENTIAL: SecretKeyMapping =
+    secret_key_mapping("HTTPS_PROXY", STORE_PROXY_ENV_VAR, true);
 
-const WORKLOAD_IDENTITY_CREDENTIALS: &[Credential] = &[PROXY_CREDENTIAL];
-const S3_CREDENTIALS: &[Credential] = &[
-    credential("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID", false),
-    credential("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", false),
-    credential("AWS_SESSION_TOKEN", "AWS_SESSION_TOKEN", true),
+const WORKLOAD_IDENTITY_CREDENTIALS: &[SecretKeyMapping] = &[PROXY_CREDENTIAL];
+const S3_CREDENTIALS: &[SecretKeyMapping] = &[
+    secret_key_mapping("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID", false),
+    secret_key_mapping("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", false),
+    secret_key_mapping("AWS_SESSION_TOKEN", "AWS_SESSION_TOKEN", true),
     PROXY_CREDENTIAL,
 ];
-const GCS_CREDENTIALS: &[Credential] =
-    &[credential("service-account.json", "GOOGLE_SERVICE_ACCOUNT_KEY", false), PROXY_CREDENTIAL];
-const AZURE_CREDENTIALS: &[Credential] = &[
-    credential("AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT", false),
-    credential("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
+const GCS_CREDENTIALS: &[SecretKeyMapping] = &[
+    secret_key_mapping("service-account.json", "GOOGLE_SERVICE_ACCOUNT_KEY", false),
+    PROXY_CREDENTIAL,
+];
+const AZURE_CREDENTIALS: &[SecretKeyMapping] = &[
+    secret_key_mapping("AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT", false),
+    secret_key_mapping("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
     PROXY_CREDENTIAL,
 ];

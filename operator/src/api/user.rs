@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::{
     ClusterReference,
     input::{ParsedSpec, spec_schema},
-    prepare_crd, schema,
+    make_crd_installable, schema,
 };
 
 /// Desired state of the user.
@@ -135,5 +135,5 @@ pub struct EtcdUserStatus {
 /// The CustomResourceDefinition of [`EtcdUser`].
 #[must_use]
 pub fn user_crd() -> CustomResourceDefinition {
-    prepare_crd(EtcdUser::crd())
+    make_crd_installable(EtcdUser::crd())
 }

@@ -26,7 +26,7 @@ struct MinorRelease {
 }
 
 /// First and last release with increased watch memory use (etcd issue 21355, reverted in 3.6.9).
-const HIGH_MEMORY_VERSIONS: (EtcdVersion, EtcdVersion) =
+const WATCH_MEMORY_BUG_VERSIONS: (EtcdVersion, EtcdVersion) =
     (EtcdVersion { major: 3, minor: 6, patch: 5 }, EtcdVersion { major: 3, minor: 6, patch: 8 });
 
 /// The supported minor releases. Sources: etcd's changelogs and its guides "Upgrade etcd from 3.5 to 3.6" and "from 3.6
@@ -109,7 +109,7 @@ pub struct KnownBugError {
 
 impl VersionChangeError {
     #[must_use]
-    pub fn reason(self) -> &'static str {
+    pub fn condition_reason(self) -> &'static str {
         match self {
             Self::Downgrade { .. } | Self::TooLateBack { .. } => "DowngradeRefused",
             Self::Skips { .. } | Self::TooEarly { .. } | Self::Faulty(_) => "UpgradePathRefused",
@@ -171,7 +171,7 @@ pub struct ParseVersionError {
 /// Error for a backup from a newer etcd minor release than the one that would restore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("was made by etcd {made}, which {reader} cannot read")]
-pub struct BackupTooNew {
+pub struct BackupVersionTooNewError {
     /// The etcd version that created the backup.
     pub made: EtcdVersion,
     /// The etcd version that would restore the backup.
@@ -181,9 +181,11 @@ pub struct BackupTooNew {
 impl EtcdVersion {
     /// Checks that this etcd version can restore a backup created by etcd version `made`: the backup must not come from
     /// a later minor release. Passes if `made` cannot be parsed, which leaves the decision to etcd.
-    pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupTooNew> {
+    pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupVersionTooNewError> {
         match made.parse::<Self>() {
-            Ok(made) if made.is_later_minor_than(self) => Err(BackupTooNew { made, reader: self }),
+            Ok(made) if made.is_later_minor_than(self) => {
+                Err(BackupVersionTooNewError { made, reader: self })
+            }
             _ => Ok(()),
         }
     }
@@ -206,22 +208,22 @@ impl EtcdVersion {
         RunningVersions { latest: self, earliest: self }.check_change_to(to)
     }
 
-    fn minor_release(self) -> Option<&'static MinorRelease> {
+    fn minor_release_info(self) -> Option<&'static MinorRelease> {
         MINOR_RELEASES.iter().find(|release| (self.major, self.minor) == (3, release.minor))
     }
 
     fn min_previous_patch(self) -> u16 {
-        self.minor_release().map_or(0, |release| release.min_previous_patch)
+        self.minor_release_info().map_or(0, |release| release.min_previous_patch)
     }
 
     #[must_use]
     pub fn is_supported(self) -> bool {
-        self.minor_release().is_some()
+        self.minor_release_info().is_some()
     }
 
     /// Checks that this version has no known bug that can lose members or data.
     pub fn check_known_bugs(self) -> Result<(), KnownBugError> {
-        match self.minor_release() {
+        match self.minor_release_info() {
             Some(release) if self.patch < release.least => Err(KnownBugError {
                 version: self,
                 fault: release.fault,
@@ -234,8 +236,8 @@ impl EtcdVersion {
     /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The
     /// vulnerability lets a user watch keys without permission to read them.
     #[must_use]
-    pub fn watch_leak_fixed_in(self) -> Option<Self> {
-        let patch = self.minor_release()?.watch_leak_fix;
+    pub fn watch_auth_fix_version(self) -> Option<Self> {
+        let patch = self.minor_release_info()?.watch_leak_fix;
         (self.patch < patch).then_some(Self { patch, ..self })
     }
 
@@ -248,7 +250,7 @@ impl EtcdVersion {
     /// Whether defragmentation is safe. Before 3.5.23 and 3.6.5, a member that receives a snapshot while defragmenting
     /// can end up with inconsistent data (etcd's changelogs).
     #[must_use]
-    pub fn defragments_safely(self) -> bool {
+    pub fn is_defragmentation_safe(self) -> bool {
         match (self.major, self.minor) {
             (3, 5) => self.patch >= 23,
             (3, 6) => self.patch >= 5,
@@ -259,13 +261,13 @@ impl EtcdVersion {
     /// Whether the compaction hash check is safe to enable. Before 3.5.10, a member that restarts during a compaction
     /// computes a wrong hash, and the cluster stops accepting writes (etcd issue 15919).
     #[must_use]
-    pub fn has_safe_hash_check(self) -> bool {
+    pub fn is_compact_hash_check_safe(self) -> bool {
         self >= Self { major: 3, minor: 5, patch: 10 }
     }
 
     #[must_use]
     pub fn known_issue_warning(self) -> Option<&'static str> {
-        let (first, last) = HIGH_MEMORY_VERSIONS;
+        let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
         (first..=last).contains(&self).then_some(
             "etcd 3.6.5 to 3.6.8 need up to 2.6 times the usual memory when there are many watches; \
              this is fixed in 3.6.9",
@@ -323,14 +325,14 @@ mod tests {
     fn check_path(earliest: &str, latest: &str, to: &str) -> Result<(), &'static str> {
         let (earliest, latest) = (parse_version(earliest), parse_version(latest));
         let path = RunningVersions { latest, earliest }.check_change_to(parse_version(to));
-        path.map_err(VersionChangeError::reason)
+        path.map_err(VersionChangeError::condition_reason)
     }
 
     #[test]
     fn versions_go_up_one_minor_at_a_time_and_from_a_patch_that_is_ready() {
         let may = |from: &str, to: &str| {
             let path = parse_version(from).check_change_to(parse_version(to), false);
-            path.map_err(VersionChangeError::reason)
+            path.map_err(VersionChangeError::condition_reason)
         };
         assert_eq!(may("3.5.21", "3.5.21"), Ok(()));
         assert_eq!(may("3.5.21", "3.5.30"), Ok(()));
@@ -393,7 +395,7 @@ mod tests {
     #[test]
     fn watch_leak_fix_is_known_for_each_minor_release() {
         let fixed_in =
-            |text: &str| parse_version(text).watch_leak_fixed_in().map(|it| it.to_string());
+            |text: &str| parse_version(text).watch_auth_fix_version().map(|it| it.to_string());
         assert_eq!(fixed_in("3.5.32").as_deref(), Some("3.5.33"));
         assert_eq!(fixed_in("3.6.10").as_deref(), Some("3.6.14"));
         assert_eq!(fixed_in("3.7.0").as_deref(), Some("3.7.1"));

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::ContinuousStatus,
-    observe::{ArchiverView, BackupsView, ContinuousBackupView},
+    observe::{BackupsView, ContinuousBackupView, LogArchiverPodView},
 };
 
 /// How long continuous backup may stall before it is reported. Raised to twice the upload interval if that is longer.
@@ -21,7 +21,7 @@ fn stall_timeout(backups: &BackupsView) -> SignedDuration {
 
 /// Returns the `BackedUp` condition as far as it depends on continuous backup: false if archiving has fallen behind,
 /// true if point-in-time recovery is available. Returns `None` if continuous backup is disabled or still starting.
-pub(super) fn continuous_condition(
+pub(super) fn continuous_backup_condition(
     backups: &BackupsView,
     now: Timestamp,
 ) -> Option<(bool, &'static str, String)> {
@@ -50,7 +50,7 @@ pub(super) fn continuous_condition(
     }
     // A pod that is only being recreated is not reported.
     archiver?;
-    let since = continuous_status(backups)?.since?.0;
+    let since = continuous_backup_status(backups)?.since?.0;
     let message = format!(
         "every write is archived within seconds; point-in-time recovery is available from \
          {since}, with a retention of {keep}"
@@ -58,14 +58,14 @@ pub(super) fn continuous_condition(
     Some((true, "Continuous", message))
 }
 
-pub(super) fn continuous_status(backups: &BackupsView) -> Option<ContinuousStatus> {
+pub(super) fn continuous_backup_status(backups: &BackupsView) -> Option<ContinuousStatus> {
     backups.options.continuous.as_ref()?;
     let archiver = backups.log.follower.as_ref();
     let following = archiver.is_some_and(|it| it.silent_since.is_none());
     // A stalled archiver that finds a full backup newer than the end of the log may resume from it, leaving a gap.
     let completed = backups.latest.as_ref().and_then(|it| it.completed);
     let is_passed_over =
-        |it: &ArchiverView| it.silent_since.is_some_and(|since| completed > Some(since));
+        |it: &LogArchiverPodView| it.silent_since.is_some_and(|since| completed > Some(since));
     let has_gap = archiver.is_some_and(|it| it.wants_backup.is_some() || is_passed_over(it));
     let known = backups.log.known.since.clone().filter(|_| !has_gap);
     let latest = || backups.latest.as_ref()?.time.filter(|_| following);
@@ -85,7 +85,7 @@ mod tests {
         format!("2026-12-20T{text}Z").parse().expect("a time")
     }
 
-    fn backups(archiver: ArchiverView, known: ContinuousStatus) -> BackupsView {
+    fn backups(archiver: LogArchiverPodView, known: ContinuousStatus) -> BackupsView {
         let continuous = Some(Continuous::default());
         BackupsView {
             options: BackupOptions { continuous, ..BackupOptions::default() },
@@ -100,15 +100,15 @@ mod tests {
         }
     }
 
-    fn stalled_archiver(since: &str) -> ArchiverView {
+    fn stalled_archiver(since: &str) -> LogArchiverPodView {
         let why = Some("503 SlowDown".to_owned());
-        ArchiverView { silent_since: Some(at(since)), why, ..ArchiverView::default() }
+        LogArchiverPodView { silent_since: Some(at(since)), why, ..LogArchiverPodView::default() }
     }
 
     #[test]
     fn only_a_long_archiver_stall_is_reported() {
-        let follows = backups(ArchiverView::default(), ContinuousStatus::default());
-        let known = continuous_status(&follows).expect("continuous backup is enabled");
+        let follows = backups(LogArchiverPodView::default(), ContinuousStatus::default());
+        let known = continuous_backup_status(&follows).expect("continuous backup is enabled");
         assert_eq!((known.following, known.since.as_ref()), (true, Some(&Time(at("06:00:00")))));
         let condition = |backups: &BackupsView, now| {
             backed_up_condition(backups, at(now)).map(|(holds, reason, _)| (holds, reason))
@@ -128,19 +128,23 @@ mod tests {
     #[test]
     fn after_a_gap_recovery_starts_at_the_next_full_backup() {
         let known = ContinuousStatus { following: true, since: Some(Time(at("02:00:00"))) };
+        let lost = LogArchiverPodView {
+            wants_backup: Some(at("07:00:00")),
+            ..stalled_archiver("07:00:00")
+        };
         let lost =
-            ArchiverView { wants_backup: Some(at("07:00:00")), ..stalled_archiver("07:00:00") };
-        let lost = continuous_status(&backups(lost, known)).expect("continuous backup is enabled");
+            continuous_backup_status(&backups(lost, known)).expect("continuous backup is enabled");
         assert_eq!(lost, ContinuousStatus::default());
-        let again = continuous_status(&backups(ArchiverView::default(), lost))
+        let again = continuous_backup_status(&backups(LogArchiverPodView::default(), lost))
             .expect("continuous backup is enabled");
         assert_eq!(again.since, Some(Time(at("06:00:00"))));
     }
 
     #[test]
     fn a_new_pod_does_not_reset_the_time_without_stored_writes() {
-        let reason =
-            |backups: &BackupsView| continuous_condition(backups, at("07:05:00")).map(|it| it.1);
+        let reason = |backups: &BackupsView| {
+            continuous_backup_condition(backups, at("07:05:00")).map(|it| it.1)
+        };
         let mut recreated = backups(stalled_archiver("07:04:30"), ContinuousStatus::default());
         assert_eq!(reason(&recreated), None);
         let mut after_restart = recreated.clone();

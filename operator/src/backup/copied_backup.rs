@@ -19,12 +19,12 @@ const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
 /// Whether `backup` was copied from an earlier cluster, not requested for `cluster` (whose etcd ID is `cluster_id`).
-pub(crate) fn predates_cluster(
+pub(crate) fn is_copy_from_earlier_cluster(
     backup: &EtcdBackup,
     cluster: &EtcdCluster,
     cluster_id: Option<&String>,
 ) -> bool {
-    if backup.is_copy() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
+    if backup.is_copied_object() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
         return true;
     }
     let annotation = |key| backup.annotations().get(key);
@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
 
-    /// Calls `predates_cluster` for a cluster that was created at noon and has the etcd cluster ID c1.
+    /// Calls `is_copy_from_earlier_cluster` for a cluster that was created at noon and has the etcd cluster ID c1.
     fn is_earlier_backup(name: &str, metadata: Value) -> bool {
         let mut backup = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup",
@@ -73,7 +73,7 @@ mod tests {
         });
         let backup = serde_json::from_value(backup).expect("a backup");
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        predates_cluster(&backup, &cluster, Some(&"c1".to_owned()))
+        is_copy_from_earlier_cluster(&backup, &cluster, Some(&"c1".to_owned()))
     }
 
     fn with_annotation(key: &str, value: &str) -> Value {

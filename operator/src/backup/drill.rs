@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Errors do not fail a restore test (drill) during this initial period, because the store may be down only briefly.
-const DRILL_ERROR_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+const DRILL_ERROR_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(15);
 /// The time limit for a whole restore test (drill). It is long enough for the download pod to reach its own deadline.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
@@ -21,7 +21,9 @@ const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 pub enum DrillStep {
     Wait,
     /// Create a single-member cluster from the named backup.
-    Begin { backup: String },
+    Begin {
+        backup: String,
+    },
     /// Delete the drill's temporary cluster.
     CleanUp,
 }
@@ -75,7 +77,7 @@ pub fn finished_drill_status(
 fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<String>, String>> {
     let age = now.duration_since(cluster.created);
     let given_up = match &cluster.trouble {
-        Some(error) => (age >= DRILL_ERROR_TIMEOUT).then(|| Err(error.clone())),
+        Some(error) => (age >= DRILL_ERROR_GRACE_PERIOD).then(|| Err(error.clone())),
         None => (age >= DRILL_TIMEOUT).then(|| {
             Err(format!("the backup was not restored and verified within {DRILL_TIMEOUT:?}"))
         }),

@@ -18,7 +18,7 @@ const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1)
 type BackedUpCondition = (bool, &'static str, String);
 
 /// Returns when a backup taken at `last` becomes too old for the `BackedUp` condition, or `None` if there is no limit.
-fn fresh_until(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
+fn backup_stale_time(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.
         let age = age.parse::<Span>().ok()?;
@@ -56,7 +56,7 @@ pub fn backed_up_condition(
     match freshness_condition(backups, now) {
         Some(missing @ (false, ..)) => Some(missing),
         fresh => {
-            let (behind, fresh) = match continuous::continuous_condition(backups, now) {
+            let (behind, fresh) = match continuous::continuous_backup_condition(backups, now) {
                 Some(behind @ (false, ..)) => (Some(behind), None),
                 continuous => (None, continuous.or(fresh)),
             };
@@ -89,7 +89,7 @@ fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
 fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUpCondition> {
     let latest = backups.latest.clone().unwrap_or_default();
     let last = latest.time.or(backups.since)?;
-    let until = fresh_until(backups, last)?;
+    let until = backup_stale_time(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
     let because = failing
         .map_or_else(String::new, |why| format!("; a newer backup has not completed: {why}"));
@@ -124,7 +124,7 @@ pub fn backup_status(backups: &BackupsView) -> BackupStatus {
         scheduled: scheduled.map(Time),
         next: next.map(Time),
         drill: Some(backups.drill.clone()).filter(|it| *it != DrillStatus::default()),
-        continuous: continuous::continuous_status(backups),
+        continuous: continuous::continuous_backup_status(backups),
     }
 }
 

@@ -10,11 +10,11 @@ mod drill;
 mod freshness;
 mod schedule;
 
-pub(crate) use attempt::is_superseded;
+pub(crate) use attempt::is_obsolete_upgrade_backup;
 pub use attempt::{
     BackupAttempt, BackupStep, ObservedBackup, blocked_backup_step, next_backup_step,
 };
-pub(crate) use copied_backup::predates_cluster;
+pub(crate) use copied_backup::is_copy_from_earlier_cluster;
 pub use drill::{DrillStep, finished_drill_status, plan_drill};
 pub use freshness::{backed_up_condition, backup_status};
 pub(crate) use schedule::SCHEDULED_ANNOTATION;

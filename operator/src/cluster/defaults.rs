@@ -7,7 +7,7 @@ use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_bytes, version::MAX_
 
 /// Selects the default values for etcd options that the spec omits. Fixed when the cluster is created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Defaults {
+pub enum EtcdOptionDefaults {
     /// etcd's own defaults: no compaction, and a 2 GiB quota.
     #[default]
     Etcd,
@@ -22,9 +22,9 @@ pub enum Defaults {
 
 /// Default retention for periodic compaction: the first example in etcd's documentation ("Maintenance", auto
 /// compaction).
-const DEFAULT_PERIODIC_RETENTION: &str = "1h";
+const DEFAULT_COMPACTION_PERIOD: &str = "1h";
 /// The number of revisions that compaction by revision keeps by default. If unset, etcd keeps all history in that mode.
-const DEFAULT_REVISION_RETENTION: &str = "10000";
+const DEFAULT_RETAINED_REVISIONS: &str = "10000";
 /// Default `snapshot-count`, as in etcd 3.6. With etcd 3.5's default of 100,000, the WAL outgrows small volumes.
 const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
 
@@ -34,7 +34,7 @@ const WAL_RESERVED_BYTES: i128 = 512 << 20;
 const MAX_DEFAULT_QUOTA: i128 = 8 << 30;
 const MIN_DEFAULT_QUOTA: i128 = 16 << 20;
 
-impl Defaults {
+impl EtcdOptionDefaults {
     /// Returns the name under which a cluster's objects record this set of defaults. [`Self::Etcd`] has no name.
     #[must_use]
     pub fn recorded_name(self) -> Option<&'static str> {
@@ -60,7 +60,7 @@ impl Defaults {
     }
 
     #[must_use]
-    pub fn raise_quota_advice(self) -> &'static str {
+    pub fn advice_for_raising_quota(self) -> &'static str {
         match self {
             Self::Etcd | Self::Joined => {
                 "raise spec.options.quotaBackendBytes, if the volumes have room for more"
@@ -74,19 +74,19 @@ impl Defaults {
 
     /// Returns `options` with the defaults filled in, for volumes of `volume` bytes.
     #[must_use]
-    pub fn apply_to(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
+    pub fn fill_in_etcd_options(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
         let mut options = options.clone();
         if [Self::Etcd, Self::Joined].contains(&self) {
             return options;
         }
         let volume = volume - extra_wal_bytes(&options.flags);
-        options.quota_backend_bytes.get_or_insert(default_quota(volume));
+        options.quota_backend_bytes.get_or_insert(default_backend_quota_bytes(volume));
         options.snapshot_count.get_or_insert(DEFAULT_SNAPSHOT_COUNT);
         options.compact_hash_check.get_or_insert(true);
         let history = match options.auto_compaction_mode {
             Some(AutoCompactionMode::Revision) if self == Self::Lasting => return options,
-            Some(AutoCompactionMode::Revision) => DEFAULT_REVISION_RETENTION,
-            _ => DEFAULT_PERIODIC_RETENTION,
+            Some(AutoCompactionMode::Revision) => DEFAULT_RETAINED_REVISIONS,
+            _ => DEFAULT_COMPACTION_PERIOD,
         };
         options.auto_compaction_retention.get_or_insert_with(|| history.to_owned());
         options
@@ -105,7 +105,7 @@ pub(crate) fn required_volume_bytes(database: i64) -> i128 {
 
 /// Returns the largest quota that leaves room for a second copy of the database, which defragmentation and incoming
 /// snapshots write next to the first.
-fn default_quota(volume: i128) -> i64 {
+fn default_backend_quota_bytes(volume: i128) -> i64 {
     let quota = (database_capacity_bytes(volume) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
     i64::try_from(quota).unwrap_or(i64::MAX)
 }
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_volume_has_room_for_the_log_and_two_databases() {
-        let mebibytes = |volume: i128| default_quota(volume << 20) >> 20;
+        let mebibytes = |volume: i128| default_backend_quota_bytes(volume << 20) >> 20;
         for (volume, expected) in [(1, 16), (100, 25), (1024, 256), (8192, 3840), (100 << 10, 8192)]
         {
             assert_eq!(mebibytes(volume), expected, "{volume} MiB");
@@ -132,16 +132,17 @@ mod tests {
             compact_hash_check: Some(false),
             ..EtcdOptions::default()
         };
-        assert_eq!(Defaults::Lasting.apply_to(&explicit, 1 << 30), explicit);
+        assert_eq!(EtcdOptionDefaults::Lasting.fill_in_etcd_options(&explicit, 1 << 30), explicit);
         let by_revision = EtcdOptions {
             auto_compaction_mode: Some(AutoCompactionMode::Revision),
             ..EtcdOptions::default()
         };
-        let history =
-            |defaults: Defaults| defaults.apply_to(&by_revision, 1 << 30).auto_compaction_retention;
-        assert_eq!(history(Defaults::Lasting), None, "`Lasting` keeps all revisions");
-        assert_eq!(history(Defaults::Bounded).as_deref(), Some("10000"));
+        let history = |defaults: EtcdOptionDefaults| {
+            defaults.fill_in_etcd_options(&by_revision, 1 << 30).auto_compaction_retention
+        };
+        assert_eq!(history(EtcdOptionDefaults::Lasting), None, "`Lasting` keeps all revisions");
+        assert_eq!(history(EtcdOptionDefaults::Bounded).as_deref(), Some("10000"));
         let nothing = EtcdOptions::default();
-        assert_eq!(Defaults::Etcd.apply_to(&nothing, 1 << 30), nothing);
+        assert_eq!(EtcdOptionDefaults::Etcd.fill_in_etcd_options(&nothing, 1 << 30), nothing);
     }
 }

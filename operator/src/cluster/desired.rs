@@ -4,7 +4,7 @@ use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity,
 };
 
-use super::{defaults::Defaults, identity::ClusterIdentity};
+use super::{defaults::EtcdOptionDefaults, identity::ClusterIdentity};
 use crate::api::{
     ClientService, Defragmentation, EtcdOptions, IssuerReference, Maintenance,
     NetworkPolicyOptions, PeerConnections, PodMetadata, PodTemplate, RetentionPolicy,
@@ -12,6 +12,7 @@ use crate::api::{
     restore_target::RestoreTarget,
     version::{EtcdVersion, VersionChangeError},
 };
+pub use crate::compat::cluster_desired::*;
 
 /// The validated desired state of a cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,7 +28,7 @@ pub struct Desired {
     /// A message that lists the rejected spec fields, other than the version, with the reason for each.
     pub refused: Option<String>,
     /// The target of a downgrade to an earlier minor release. `None` until etcd has migrated the members' databases.
-    pub downgrade: Option<Downgrade>,
+    pub downgrade: Option<DowngradeTarget>,
     /// The etcd image, including its tag.
     pub image: String,
     /// Size of each volume.
@@ -39,7 +40,7 @@ pub struct Desired {
     pub resources: ResourceRequirements,
     pub options: EtcdOptions,
     /// The defaults for etcd options that the spec omits.
-    pub defaults: Defaults,
+    pub defaults: EtcdOptionDefaults,
     pub defragmentation: Defragmentation,
     /// Maintenance windows that restrict when healthy members may be disrupted, or `None` for no restriction.
     pub maintenance: Option<Maintenance>,
@@ -90,7 +91,7 @@ impl Desired {
 
 /// The target of a downgrade to an earlier minor release.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Downgrade {
+pub struct DowngradeTarget {
     pub to: EtcdVersion,
     pub image: String,
 }
@@ -163,7 +164,7 @@ pub enum PeerListeners {
 impl PeerListeners {
     /// Returns the listeners that members need, given how `peers` connect now and whether TLS is desired (`over_tls`).
     #[must_use]
-    pub fn for_transition(peers: PeerConnections, over_tls: bool) -> Self {
+    pub fn for_tls_migration(peers: PeerConnections, over_tls: bool) -> Self {
         match (over_tls, peers) {
             (true, PeerConnections::Secure) => Self::Secure,
             (false, PeerConnections::Plain) => Self::Plain,

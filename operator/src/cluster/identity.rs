@@ -25,7 +25,7 @@ pub const DEFAULT_DOMAIN: &str = "cluster.local";
 
 /// EtcdCluster annotation that approves recovering from quorum loss by rebuilding the cluster from one surviving
 /// member.
-pub const RECOVERY_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
+pub const RECOVER_QUORUM_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
 
 /// EtcdCluster annotation that approves bootstrapping an empty cluster although PVCs of an earlier cluster with the
 /// same name exist. The value is the earlier cluster's UID.
@@ -54,7 +54,7 @@ pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 
 pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
 
-const MAX_NAME_LENGTH: usize = 45;
+const MAX_CLUSTER_NAME_LENGTH: usize = 45;
 
 /// The values from which a cluster's object names, URLs and etcd IDs are derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,13 +74,13 @@ pub struct ClusterIdentity {
 impl ClusterIdentity {
     /// Returns `NAMESPACE/NAME/UID`, which distinguishes clusters that reused a name, for example in a backup store.
     #[must_use]
-    pub fn full_name(&self) -> String {
+    pub fn namespace_name_and_uid(&self) -> String {
         [&self.namespace, "/", &self.name, "/", &self.uid].concat()
     }
 
     /// Name of the member, pod and configuration file with this ordinal.
     #[must_use]
-    pub fn member(&self, ordinal: u32) -> String {
+    pub fn member_name(&self, ordinal: u32) -> String {
         [&self.name, "-", &ordinal.to_string()].concat()
     }
 
@@ -110,11 +110,11 @@ impl ClusterIdentity {
     /// Returns the temporary etcd name of a member that runs with `force-new-cluster`. `recovery` is the sequence
     /// number of the quorum recovery.
     #[must_use]
-    pub fn recovering_member(&self, ordinal: u32, recovery: u32) -> String {
-        format!("{}.recovery-{recovery}", self.member(ordinal))
+    pub fn recovery_member_name(&self, ordinal: u32, recovery: u32) -> String {
+        format!("{}.recovery-{recovery}", self.member_name(ordinal))
     }
 
-    /// Parses the recovery number from a name built by [`ClusterIdentity::recovering_member`].
+    /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
     #[must_use]
     pub fn parse_recovery_number(&self, name: &str) -> Option<u32> {
         let (member, recovery) = name.split_once(".recovery-")?;
@@ -138,7 +138,7 @@ impl ClusterIdentity {
     }
 
     #[must_use]
-    pub fn selector(&self) -> String {
+    pub fn label_selector(&self) -> String {
         format!("{CLUSTER_UID_LABEL}={}", self.uid)
     }
 
@@ -216,7 +216,7 @@ impl ClusterIdentity {
     #[must_use]
     pub fn drill_cluster_name(&self) -> String {
         const SUFFIX: &str = "-drill";
-        let kept = self.name.len().min(MAX_NAME_LENGTH - SUFFIX.len());
+        let kept = self.name.len().min(MAX_CLUSTER_NAME_LENGTH - SUFFIX.len());
         format!("{}{SUFFIX}", self.name[..kept].trim_end_matches('-'))
     }
 
@@ -231,38 +231,38 @@ impl ClusterIdentity {
     /// Name of a member's PersistentVolumeClaim, as the StatefulSet controller composes it.
     #[must_use]
     pub fn pvc_name(&self, ordinal: u32) -> String {
-        format!("{}-{}", self.volume_name(), self.member(ordinal))
+        format!("{}-{}", self.volume_name(), self.member_name(ordinal))
     }
 
     /// The member's stable DNS name.
     #[must_use]
-    pub fn member_host(&self, ordinal: u32) -> String {
-        let (member, service) = (self.member(ordinal), self.peer_service_name());
+    pub fn member_dns_name(&self, ordinal: u32) -> String {
+        let (member, service) = (self.member_name(ordinal), self.peer_service_name());
         [&member, ".", &service, ".", &self.namespace, ".svc.", &self.domain].concat()
     }
 
     /// The URL by which the other members reach this one.
     #[must_use]
     pub fn peer_url(&self, ordinal: u32) -> String {
-        self.peer_url_with_tls(ordinal, self.secure_peers)
+        self.peer_url_for_tls_mode(ordinal, self.secure_peers)
     }
 
     /// Returns the member's peer URL with or without TLS, regardless of `secure_peers`.
     #[must_use]
-    pub fn peer_url_with_tls(&self, ordinal: u32, tls: bool) -> String {
+    pub fn peer_url_for_tls_mode(&self, ordinal: u32, tls: bool) -> String {
         let (scheme, port) =
             if tls { ("https://", SECURE_PEER_PORT) } else { ("http://", PEER_PORT) };
-        [scheme, &self.member_host(ordinal), ":", &port.to_string()].concat()
+        [scheme, &self.member_dns_name(ordinal), ":", &port.to_string()].concat()
     }
 
     #[must_use]
     pub fn client_url(&self, ordinal: u32) -> String {
-        format!("http://{}:{CLIENT_PORT}", self.member_host(ordinal))
+        format!("http://{}:{CLIENT_PORT}", self.member_dns_name(ordinal))
     }
 
     /// The URL of the client Service, which is stable across membership changes.
     #[must_use]
-    pub fn client_endpoint(&self) -> String {
+    pub fn client_service_url(&self) -> String {
         let [host, ..] = self.client_dns_names();
         format!("http://{host}:{CLIENT_PORT}")
     }
@@ -273,7 +273,7 @@ impl ClusterIdentity {
         let host = peer_url.split_once("://")?.1.split('.').next()?;
         let ordinal = self.ordinal_of_name(host)?;
         let mut ours = [false, true].into_iter();
-        ours.any(|tls| self.peer_url_with_tls(ordinal, tls) == peer_url).then_some(ordinal)
+        ours.any(|tls| self.peer_url_for_tls_mode(ordinal, tls) == peer_url).then_some(ordinal)
     }
 
     /// Returns the ordinal of the member with these peer URLs. `None` for an external member.
@@ -311,7 +311,7 @@ impl ClusterIdentity {
     /// The cluster ID that etcd computes when bootstrapped with this many members.
     #[must_use]
     pub fn bootstrap_cluster_id(&self, members: u32) -> u64 {
-        cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
+        compute_etcd_cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
     /// Whether `member` and `cluster` are the IDs that etcd assigns when member 0 bootstraps a one-member cluster.
@@ -319,13 +319,14 @@ impl ClusterIdentity {
     #[must_use]
     pub fn is_single_member_bootstrap(&self, member: u64, cluster: u64) -> bool {
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
-        cluster == cluster_id(vec![member]) && [false, true].map(first).contains(&member)
+        cluster == compute_etcd_cluster_id(vec![member])
+            && [false, true].map(first).contains(&member)
     }
 
     /// Returns etcd's `initial-cluster-token` for a restore of `backup`. For an in-place restore, the token includes
     /// `backup` and the old cluster ID (`replaces`), so that each restore gets new IDs and data directories.
     #[must_use]
-    pub fn restored_token(&self, backup: &str, replaces: Option<&String>) -> String {
+    pub fn restore_cluster_token(&self, backup: &str, replaces: Option<&String>) -> String {
         match replaces {
             None => self.uid.clone(),
             Some(earlier) => format!("{}-{earlier}-{backup}", self.uid),
@@ -334,9 +335,13 @@ impl ClusterIdentity {
 
     /// Returns `(cluster ID, member ID)` of the single-member cluster that a restore of `backup` creates.
     #[must_use]
-    pub fn restored_ids(&self, backup: &str, replaces: Option<&String>) -> (u64, u64) {
-        let member = self.member_id(0, &self.restored_token(backup, replaces));
-        (cluster_id(vec![member]), member)
+    pub fn restored_cluster_and_member_id(
+        &self,
+        backup: &str,
+        replaces: Option<&String>,
+    ) -> (u64, u64) {
+        let member = self.member_id(0, &self.restore_cluster_token(backup, replaces));
+        (compute_etcd_cluster_id(vec![member]), member)
     }
 }
 
@@ -374,7 +379,7 @@ pub fn data_dir(member_id: u64) -> String {
     format!("{DATA_MOUNT}/{member_id:016x}")
 }
 
-pub(crate) fn cluster_id(mut members: Vec<u64>) -> u64 {
+pub(crate) fn compute_etcd_cluster_id(mut members: Vec<u64>) -> u64 {
     members.sort_unstable();
     let mut hash = Sha1::new();
     for id in members {
@@ -421,19 +426,19 @@ mod tests {
         assert_eq!(drill_of("demo".into()), "demo-drill");
         let long = drill_of(format!("{}-{}", "a".repeat(38), "b".repeat(6)));
         assert_eq!(long, format!("{}-drill", "a".repeat(38)));
-        assert!(long.len() <= MAX_NAME_LENGTH);
+        assert!(long.len() <= MAX_CLUSTER_NAME_LENGTH);
     }
 
     #[test]
     fn ordinal_is_parsed_from_peer_url() {
         let id = demo_identity();
         assert_eq!(id.ordinal_of_url(&id.peer_url(7)), Some(7));
-        assert_eq!(id.ordinal_of_url(&id.peer_url_with_tls(7, true)), Some(7));
+        assert_eq!(id.ordinal_of_url(&id.peer_url_for_tls_mode(7, true)), Some(7));
         assert_eq!(id.ordinal_of_url("http://demo-7.other.default.svc.cluster.local:2380"), None);
         assert_eq!(id.ordinal_of_url("http://10.0.0.1:2380"), None);
         assert_eq!(id.ordinal_of_name("demo-07"), None);
         assert_eq!(id.ordinal_of_name("demo-x"), None);
-        assert_eq!(id.parse_recovery_number(&id.recovering_member(2, 7)), Some(7));
+        assert_eq!(id.parse_recovery_number(&id.recovery_member_name(2, 7)), Some(7));
         assert_eq!(id.parse_recovery_number("demo-2"), None);
     }
 
@@ -465,9 +470,11 @@ mod tests {
     fn in_place_restore_gets_new_ids() {
         let (id, earlier) = (demo_identity(), "c1".to_owned());
         let new = (id.bootstrap_cluster_id(1), id.bootstrap_member_id(0));
-        assert_eq!(id.restored_ids("b", None), new);
-        let (one, other) =
-            (id.restored_ids("b", Some(&earlier)), id.restored_ids("c", Some(&earlier)));
+        assert_eq!(id.restored_cluster_and_member_id("b", None), new);
+        let (one, other) = (
+            id.restored_cluster_and_member_id("b", Some(&earlier)),
+            id.restored_cluster_and_member_id("c", Some(&earlier)),
+        );
         assert!(one != new && one.0 != other.0 && one.1 != other.1);
     }
 

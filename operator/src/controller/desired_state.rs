@@ -2,10 +2,11 @@
 
 use super::ReconcileFailed;
 use crate::{
-    observe::{ClusterObjects, Stores, fetch_uncached_objects},
+    observe::{ClusterObjects, ObjectCaches, fetch_uncached_objects},
     tls::Certificates,
     validate::{
-        Desired, DesiredStateInputs, LastValidSpec, MemberSetup, cluster_identity, desired_state,
+        CurrentMemberConfig, Desired, DesiredStateInputs, LastValidSpec, cluster_identity,
+        desired_state,
     },
 };
 
@@ -15,9 +16,9 @@ use crate::{
 /// Fails if the spec is invalid, or if an uncached object cannot be read.
 pub(crate) async fn load_desired_state(
     kube: &kube::Client,
-    stores: &Stores,
+    stores: &ObjectCaches,
     followed: &LastValidSpec<'_>,
-    setup: &MemberSetup,
+    setup: &CurrentMemberConfig,
     certificates: Option<&Certificates>,
 ) -> Result<(Desired, ClusterObjects), ReconcileFailed> {
     let cluster = &*followed.cluster;

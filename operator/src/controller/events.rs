@@ -24,11 +24,11 @@ pub(super) async fn report_action(
     action: &Action,
 ) {
     let identity = &desired.identity;
-    let member = action.ordinal().map(|ordinal| identity.member(ordinal));
+    let member = action.ordinal().map(|ordinal| identity.member_name(ordinal));
     let namespace = &identity.namespace;
     info!(namespace, cluster = identity.name, member, %action, "changed the cluster");
     let pod = member.map(|member| pod_reference(identity, &member));
-    let (reason, note) = (action.reason(), action.to_string());
+    let (reason, note) = (action.event_reason(), action.to_string());
     publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
 }
 

@@ -26,7 +26,7 @@ use tracing::{debug, info, warn};
 
 use crate::{
     backend::{Backend, Clock},
-    error::error_chain,
+    error::error_chain_to_string,
     k8s::lease_guard::LeaseGuard,
     metrics::{Metrics, OperatorState},
 };
@@ -67,7 +67,7 @@ const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
 /// [`SLOW_API_TIMINGS`] apply once a Lease request takes this long, until one takes less than a quarter as long.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Upper limit on the duration read from a Lease, in case it was manually set to an absurd value.
 const MAX_LEASE_DURATION: Duration = Duration::from_secs(60);
 
@@ -106,7 +106,7 @@ pub(crate) struct HeldLease {
 }
 
 impl HeldLease {
-    pub(crate) fn guard(&self) -> LeaseGuard {
+    pub(crate) fn leadership_guard(&self) -> LeaseGuard {
         LeaseGuard::from_deadline(self.until.subscribe())
     }
 }
@@ -162,7 +162,7 @@ impl LeaderElector {
                     self.metrics.set_operator_state(OperatorState::StandingBy);
                 }
                 Err(failed) => {
-                    let failure = error_chain(&failed);
+                    let failure = error_chain_to_string(&failed);
                     self.metrics.set_operator_state(OperatorState::Unable(failure.clone()));
                     if failure != last_failure {
                         let lease = &self.config.name;
@@ -175,7 +175,7 @@ impl LeaderElector {
                     }
                 }
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(LEASE_POLL_INTERVAL).await;
         }
     }
 
@@ -200,7 +200,7 @@ impl LeaderElector {
             Ok(_) => info!(lease = self.config.name, "released the leader election lease"),
             Err(failed) => warn!(
                 lease = self.config.name,
-                error = error_chain(&failed),
+                error = error_chain_to_string(&failed),
                 "failed to release the leader election lease; it expires in {:?}",
                 held.timings.duration
             ),
@@ -213,10 +213,11 @@ impl LeaderElector {
         seen: &mut Option<ObservedLease>,
         timings: LeaseTimings,
     ) -> Result<Option<Object>, LeaseRequestError> {
-        let found =
-            self.timed_request(timings.request, self.api.get_opt(&self.config.name)).await?;
+        let found = self
+            .run_request_with_timeout(timings.request, self.api.get_opt(&self.config.name))
+            .await?;
         let Some(mut object) = found else {
-            return ignore_conflict(self.create_lease(timings).await);
+            return conflict_to_none(self.create_lease(timings).await);
         };
         let spec = object.spec.get_or_insert_default();
         let holder = spec.holder_identity.clone().filter(|it| !it.is_empty());
@@ -237,7 +238,7 @@ impl LeaderElector {
             info!(lease = self.config.name, holder, "the previous leader's lease has expired");
         }
         self.set_holder(object.spec.get_or_insert_default(), timings, !ours);
-        ignore_conflict(self.replace_lease(&object, timings.request).await)
+        conflict_to_none(self.replace_lease(&object, timings.request).await)
     }
 
     /// Renews the Lease, retrying until the deadline `held.until`. When switching to a shorter Lease duration, moves
@@ -268,11 +269,11 @@ impl LeaderElector {
                     }
                 }
                 Err(failed) => {
-                    why = error_chain(&failed);
+                    why = error_chain_to_string(&failed);
                     debug!(lease = self.config.name, error = why, "failed to renew the lease");
                 }
             }
-            sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
+            sleep(LEASE_POLL_INTERVAL.min(until.saturating_duration_since(Instant::now()))).await;
         }
         Err(LeadershipLost::NotRenewed { within, why })
     }
@@ -284,7 +285,7 @@ impl LeaderElector {
         held: &mut HeldLease,
         within: Duration,
     ) -> Result<(), LeadershipLost> {
-        let found = self.timed_request(within, self.api.get_opt(&self.config.name));
+        let found = self.run_request_with_timeout(within, self.api.get_opt(&self.config.name));
         let Ok(Some(object)) = found.await else { return Ok(()) };
         let holder = object.spec.as_ref().and_then(|it| it.holder_identity.clone());
         if holder.as_ref() != Some(&self.config.identity) {
@@ -304,7 +305,7 @@ impl LeaderElector {
             spec: Some(spec),
         };
         let params = PostParams::default();
-        self.timed_request(timings.request, self.api.create(&params, &object)).await
+        self.run_request_with_timeout(timings.request, self.api.create(&params, &object)).await
     }
 
     async fn replace_lease(
@@ -314,11 +315,11 @@ impl LeaderElector {
     ) -> Result<Object, LeaseRequestError> {
         let params = PostParams::default();
         let request = self.api.replace(&self.config.name, &params, object);
-        self.timed_request(within, request).await
+        self.run_request_with_timeout(within, request).await
     }
 
     /// Runs a request with a timeout, and records whether the API server is slow.
-    async fn timed_request<T>(
+    async fn run_request_with_timeout<T>(
         &self,
         within: Duration,
         request: impl Future<Output = kube::Result<T>>,
@@ -352,7 +353,7 @@ impl LeaderElector {
 }
 
 /// Maps a conflict to `None`: another candidate acquired the Lease first.
-fn ignore_conflict(
+fn conflict_to_none(
     taken: Result<Object, LeaseRequestError>,
 ) -> Result<Option<Object>, LeaseRequestError> {
     match taken {

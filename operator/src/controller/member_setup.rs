@@ -14,16 +14,16 @@ use crate::{
         is_downgrade_prepared,
     },
     report,
-    validate::{Desired, MemberSetup},
+    validate::{CurrentMemberConfig, Desired},
 };
 
-/// Returns a corrected `MemberSetup` (DNS domain, peer TLS, etcd release) if the members do not match `known`.
+/// Returns a corrected `CurrentMemberConfig` (DNS domain, peer TLS, etcd release) if the members do not match `known`.
 pub(crate) fn detect_setup_change(
-    known: &MemberSetup,
+    known: &CurrentMemberConfig,
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
-) -> Option<MemberSetup> {
+) -> Option<CurrentMemberConfig> {
     let held = match choose_spec(desired, observed, now) {
         EffectiveSpec::PendingOn(release) if known.held.is_none() => Some(release),
         _ => None,
@@ -32,7 +32,7 @@ pub(crate) fn detect_setup_change(
         (detect_address_change(desired, observed), is_downgrade_prepared(desired, observed));
     let known_ones = (known.domain.as_str(), known.peers);
     let (domain, peers) = addresses.map_or(known_ones, |(domain, peers)| (domain, Some(peers)));
-    (addresses.is_some() || is_prepared || held.is_some()).then(|| MemberSetup {
+    (addresses.is_some() || is_prepared || held.is_some()).then(|| CurrentMemberConfig {
         domain: domain.to_owned(),
         peers,
         may_go_back: known.may_go_back || is_prepared,
@@ -47,7 +47,7 @@ fn detect_address_change<'a>(
     observed: &'a Observed,
 ) -> Option<(&'a str, PeerConnections)> {
     let (identity, peers) = (&desired.identity, report::peer_connections(desired, observed));
-    let differs = PeerListeners::for_transition(peers, desired.tls.is_some()) != desired.peers
+    let differs = PeerListeners::for_tls_migration(peers, desired.tls.is_some()) != desired.peers
         || (peers == PeerConnections::Secure) != identity.secure_peers;
     let is_ours = |member: &Member| identity.ordinal_of_member(&member.peer_urls).is_some();
     match observed.membership.members() {

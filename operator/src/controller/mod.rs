@@ -54,7 +54,7 @@ use crate::{
     k8s::lease_guard::LeaseGuard,
     memory::ReconcileMemory,
     metrics::{Metrics, OperatorState},
-    observe::{CachesSynced, ConnectionPool, Stores},
+    observe::{CachesSynced, ConnectionPool, ObjectCaches},
     resources::FIELD_MANAGER,
 };
 use leader_election::{LeaderElectionConfig, LeaderElector};
@@ -65,8 +65,8 @@ pub(crate) use desired_state::load_desired_state;
 pub(crate) use member_setup::detect_setup_change;
 pub use reconcile_failed::ReconcileFailed;
 use status_patch::CrdCompatibility;
+use watches::ClusterWatches;
 pub(crate) use watches::MANAGED_BY_SELECTOR;
-use watches::Watches;
 
 /// Runtime configuration of the operator.
 #[derive(Clone, Debug)]
@@ -141,7 +141,7 @@ struct ReconcileContext {
     /// Event recorder. All reconciles share it, so that repeated events are aggregated.
     events: Recorder,
     clusters: Store<EtcdCluster>,
-    stores: Stores,
+    stores: ObjectCaches,
     filled: CachesSynced,
     connections: ConnectionPool,
     memory: ReconcileMemory,
@@ -161,7 +161,7 @@ const MAX_CONCURRENT_RECONCILES: u16 = 64;
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Minimum delay after a failed reconcile, to protect the API server. It applies even if a watch event arrives.
-const MIN_ERROR_DELAY: Duration = Duration::from_millis(100);
+const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 /// Initial delay between startup checks. It doubles up to `MAX_STARTUP_RETRY_DELAY`.
 const STARTUP_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -210,11 +210,11 @@ async fn run_until_shutdown(backend: Backend, options: Options, shutdown: Shutdo
 }
 
 async fn wait_for_crd(backend: &Backend, options: &Options) {
-    let clusters: Api<EtcdCluster> = watches::scoped_api(&backend.kube, options);
+    let clusters: Api<EtcdCluster> = watches::api_for_watched_namespace(&backend.kube, options);
     let probe = kube::api::ListParams::default().limit(1);
     let (mut last_error, mut pause) = (String::new(), STARTUP_RETRY_DELAY);
     while let Err(error) = clusters.list_metadata(&probe).await {
-        let why = crate::error::error_chain(&StartupError::from(error));
+        let why = crate::error::error_chain_to_string(&StartupError::from(error));
         options.metrics.set_operator_state(OperatorState::Unable(why.clone()));
         if why != last_error {
             warn!("{why}; retrying");
@@ -241,7 +241,7 @@ async fn run_with_leader_election<F>(
             () = shutdown.clone() => return,
         };
         info!("leading");
-        let guard = held.guard();
+        let guard = held.leadership_guard();
         let backend = Backend { kube: guard.wrap_client(&backend.kube), ..backend.clone() };
         tokio::select! {
             () = run_controllers(&backend, options, guard, shutdown.clone()) => {
@@ -277,7 +277,7 @@ async fn run_controllers<F>(
 async fn run_in_namespace<F>(
     backend: &Backend,
     options: Options,
-    watches: Watches,
+    watches: ClusterWatches,
     lease: LeaseGuard,
     shutdown: Shared<F>,
 ) where
@@ -318,7 +318,8 @@ async fn run_in_namespace<F>(
         .with_config(config)
         .graceful_shutdown_on(shutdown.clone());
     for stream in watches.owned {
-        controller = controller.watches_stream(stream, |object| watches::cluster_of(&object));
+        controller =
+            controller.watches_stream(stream, |object| watches::owning_cluster_ref(&object));
     }
     info!("watching EtcdClusters");
     let orphans = users::report_orphaned_users(Arc::clone(&context));
@@ -351,7 +352,7 @@ async fn reconcile(
     if result.is_ok() {
         metrics.record_reconcile_success(&cluster, began.elapsed());
     } else {
-        tokio::time::sleep(MIN_ERROR_DELAY).await;
+        tokio::time::sleep(MIN_DELAY_AFTER_ERROR).await;
     }
     result
 }
@@ -367,7 +368,7 @@ fn requeue_after_error(
     let delay = context.memory.next_backoff_delay(&cluster, class.clone(), longest);
     let delay = delay.max(Duration::from_millis(500));
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let error = crate::error::error_chain(failed);
+    let error = crate::error::error_chain_to_string(failed);
     if context.options.metrics.record_reconcile_failure(&cluster, &class) {
         warn!(namespace, cluster = name, class, error, "reconcile failed, retrying");
     } else {

@@ -10,19 +10,22 @@ use tokio::time::Instant;
 use super::{
     ReconcileFailed,
     member_setup::detect_setup_change,
-    reconcile_state::{NextRound, ReconcileRound},
+    reconcile_state::{NextRoundTiming, ReconcileRound},
 };
 use crate::{
     api::RetentionPolicy,
     execute::WriteFailed,
-    observe::{ClusterObjects, KubernetesObserver, LiveObjects, Observed, list_live_pods, observe},
-    plan::{LEARNER_TIMEOUT, is_window_closed},
+    observe::{
+        ClusterObjects, KubernetesObserver, LiveObjects, Observed, list_live_pods,
+        observe_etcd_members,
+    },
+    plan::{LEARNER_TIMEOUT, must_defer_maintenance},
     resources::{backup::archiver_pod::pod_hash, stateful_set::RENDERING_VERSION},
 };
 
 /// Returns whether the API server rejected the write, and records the rejection in `observed` for the status. The
 /// reconcile continues despite a rejection, which may come from a new admission policy or a webhook that is down.
-fn record_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
+fn record_write_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
     let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
     let is_refused = rejection.is_some();
     observed.refused_write = observed.refused_write.take().or(rejection);
@@ -42,7 +45,7 @@ impl ReconcileRound<'_> {
     pub(super) async fn observe_cluster(
         &mut self,
         mut objects: ClusterObjects,
-    ) -> Result<ControlFlow<NextRound, Observation>, ReconcileFailed> {
+    ) -> Result<ControlFlow<NextRoundTiming, Observation>, ReconcileFailed> {
         let began = Instant::now();
         let has_live_pods = self.add_state_from_earlier_rounds(&mut objects.observed);
         if !self.desired.deleting {
@@ -54,9 +57,9 @@ impl ReconcileRound<'_> {
         }
         let ClusterObjects { observed, live } = objects;
         let observed = self.observe_members(observed).await;
-        Ok(match self.discard_if_outdated(observed, has_live_pods).await {
+        Ok(match self.discard_outdated_observation(observed, has_live_pods).await {
             Some(observed) => ControlFlow::Continue(Observation { observed, live, began }),
-            None => ControlFlow::Break(NextRound::Now),
+            None => ControlFlow::Break(NextRoundTiming::Now),
         })
     }
 
@@ -74,9 +77,11 @@ impl ReconcileRound<'_> {
     async fn observe_members(&self, observed: Observed) -> Observed {
         let context = self.context;
         let dial = context.backend.etcd.as_ref();
-        let mut observed = observe(&self.desired.identity, observed, dial, self.connections).await;
+        let mut observed =
+            observe_etcd_members(&self.desired.identity, observed, dial, self.connections).await;
         context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
-        observed.is_compacting = context.memory.is_compacting(self.cluster, &observed.databases);
+        observed.is_compacting =
+            context.memory.track_and_detect_compaction(self.cluster, &observed.databases);
         if let Some(host) =
             observed.others.host.as_mut().filter(|_| context.old_crd.is_first_release_crd())
         {
@@ -90,7 +95,7 @@ impl ReconcileRound<'_> {
 
     /// Returns `None` if `observed` relied on a stale pod cache or on wrong assumptions about the members (such as
     /// their DNS domain), and saves the corrected input for the next round. Otherwise returns `observed`.
-    async fn discard_if_outdated(
+    async fn discard_outdated_observation(
         &mut self,
         observed: Observed,
         has_live_pods: bool,
@@ -121,15 +126,15 @@ impl ReconcileRound<'_> {
     ) -> Result<(), ReconcileFailed> {
         let (context, executor) = (self.context, self.executor());
         let keeps = self.desired.retention == RetentionPolicy::Retain;
-        objects.observed.refused_write = context.memory.recent_rejection(self.cluster);
+        objects.observed.refused_write = context.memory.recently_rejected_write(self.cluster);
         if objects.observed.refused_write.is_none() && (keeps || !self.desired.paused) {
             let owned =
                 executor.reconcile_pvc_ownership(&objects.live, &objects.observed.status).await;
-            if !record_rejection(&mut objects.observed, &owned) {
+            if !record_write_rejection(&mut objects.observed, &owned) {
                 owned?;
             }
             if let Some(write) = &objects.observed.refused_write {
-                context.memory.record_rejection(self.cluster, write.clone());
+                context.memory.record_rejected_write(self.cluster, write.clone());
             }
         }
         Ok(())
@@ -154,7 +159,7 @@ impl ReconcileRound<'_> {
             is_ours: &|object| context.memory.was_recently_applied(self.cluster, object),
         };
         let can_create_pods =
-            observer.observe_uncached(objects).await.map_err(ReconcileFailed::Objects)?;
+            observer.add_uncached_state(objects).await.map_err(ReconcileFailed::Objects)?;
         let archiver = self.executor().desired_archiver_pod(&objects.observed);
         if let Some(backups) = &mut objects.observed.backups {
             backups.log.made_from = archiver.as_ref().and_then(pod_hash);
@@ -170,7 +175,7 @@ impl ReconcileRound<'_> {
         if let Some(set) = objects.live.stateful_set.as_ref().filter(|_| !self.desired.paused) {
             let result =
                 self.executor().resync_stateful_set(set, self.context.backend.clock.now()).await;
-            if !record_rejection(&mut objects.observed, &result) {
+            if !record_write_rejection(&mut objects.observed, &result) {
                 result?;
             }
         }
@@ -190,7 +195,8 @@ impl ReconcileRound<'_> {
             by_release &= pod.rendering < RENDERING_VERSION;
         }
         let now = self.context.backend.clock.now();
-        if count == 0 || self.desired.paused || is_window_closed(self.desired, observed, now) {
+        if count == 0 || self.desired.paused || must_defer_maintenance(self.desired, observed, now)
+        {
             memory.release_rollout_slot(self.cluster);
             return None;
         }
@@ -201,7 +207,7 @@ impl ReconcileRound<'_> {
     /// Whether a member that the status lists as healthy no longer responds.
     fn has_newly_unresponsive_member(&self, observed: &Observed) -> bool {
         let answer = observed.reports.iter().filter(|(_, it)| it.is_ok());
-        let answer = answer.map(|(ordinal, _)| self.desired.identity.member(*ordinal));
+        let answer = answer.map(|(ordinal, _)| self.desired.identity.member_name(*ordinal));
         let answer: BTreeSet<String> = answer.collect();
         let mut members = self.progress.written.members.iter();
         members.any(|it| it.healthy && it.endpoints.is_empty() && !answer.contains(&it.name))

@@ -15,11 +15,11 @@ use super::{
     ReconcileContext, ReconcileFailed, certificates,
     desired_state::load_desired_state,
     events,
-    reconcile_state::{NextRound, ReconcileRound, ReconcileState},
+    reconcile_state::{NextRoundTiming, ReconcileRound, ReconcileState},
     status_patch::apply_status,
 };
 use crate::{
-    api::{EtcdCluster, SpecVersion},
+    api::{DesiredStateVersion, EtcdCluster},
     observe::detect_other_operator,
     report,
     validate::{InvalidSpec, LastValidSpec, resolve_valid_spec},
@@ -34,7 +34,7 @@ const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Requeue interval for a cluster that another operator manages.
-const UNMANAGED_POLL_INTERVAL: Duration = Duration::from_secs(300);
+const FOREIGN_CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(300);
 
 pub(super) async fn reconcile_cluster(
     cluster: &EtcdCluster,
@@ -46,7 +46,7 @@ pub(super) async fn reconcile_cluster(
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let why = other.describe(&namespace, &name);
         events::report_other_operator(context, cluster, why).await;
-        return Ok(Requeue::requeue(UNMANAGED_POLL_INTERVAL));
+        return Ok(Requeue::requeue(FOREIGN_CLUSTER_POLL_INTERVAL));
     }
     let done = match resolve_valid_spec(cluster, set.as_deref()) {
         Ok(followed) => run_rounds(&followed, context).await,
@@ -69,9 +69,9 @@ async fn run_rounds(
     let mut rounds = 0;
     while rounds < MAX_ROUNDS_PER_RECONCILE && is_spec_current(cluster, context) {
         match prepare_and_run_round(followed, context, &latest, &mut progress).await? {
-            NextRound::Now => rounds += 1,
-            NextRound::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
-            NextRound::In(delay) => return Ok(Requeue::requeue(delay)),
+            NextRoundTiming::Now => rounds += 1,
+            NextRoundTiming::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
+            NextRoundTiming::In(delay) => return Ok(Requeue::requeue(delay)),
         }
     }
     Ok(Requeue::requeue(Duration::ZERO))
@@ -84,7 +84,7 @@ async fn prepare_and_run_round(
     context: &ReconcileContext,
     latest: &OnceCell<bool>,
     progress: &mut ReconcileState,
-) -> Result<NextRound, ReconcileFailed> {
+) -> Result<NextRoundTiming, ReconcileFailed> {
     let (cluster, certificates) = (&*followed.cluster, progress.certificates.clone());
     let (kube, stores) = (&context.backend.kube, &context.stores);
     let (desired, objects) =
@@ -94,7 +94,7 @@ async fn prepare_and_run_round(
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
         progress.certificates = Some(Arc::new(found));
-        return Ok(NextRound::Now);
+        return Ok(NextRoundTiming::Now);
     };
     let client = certificates.client.clone();
     let reconcile = ReconcileRound {
@@ -116,7 +116,7 @@ async fn prepare_and_run_round(
 fn is_spec_current(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
     cached.is_some_and(|cached| {
-        SpecVersion::from_cluster(&cached) == SpecVersion::from_cluster(cluster)
+        DesiredStateVersion::from_cluster(&cached) == DesiredStateVersion::from_cluster(cluster)
     })
 }
 

@@ -7,17 +7,17 @@ use tokio::{sync::OnceCell, time::Instant};
 use super::ReconcileContext;
 use crate::{
     api::{EtcdCluster, EtcdClusterStatus},
-    execute::{Executor, Outcome},
+    execute::{ActionOutcome, Executor},
     observe::{ConnectionPool, PodView},
     plan::Action,
     tls::Certificates,
-    validate::{Desired, MemberSetup},
+    validate::{CurrentMemberConfig, Desired},
 };
 
 /// Minimum interval between status writes that change only message text. Debounces bursts of pod updates.
-pub(super) const MIN_STATUS_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const MIN_STATUS_WRITE_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) enum NextRound {
+pub(super) enum NextRoundTiming {
     Now,
     AfterElection,
     In(Duration),
@@ -26,7 +26,7 @@ pub(super) enum NextRound {
 /// State that a reconcile keeps across its rounds, because the caches may lag.
 pub(super) struct ReconcileState {
     /// The members' current setup, such as DNS domain and peer TLS.
-    pub(super) setup: MemberSetup,
+    pub(super) setup: CurrentMemberConfig,
     /// The cluster's certificates, once they have been reconciled.
     pub(super) certificates: Option<Arc<Certificates>>,
     /// The status as last stored in Kubernetes.
@@ -43,9 +43,9 @@ pub(super) struct ReconcileState {
 impl ReconcileState {
     pub(super) fn new(cluster: &EtcdCluster, context: &ReconcileContext) -> Self {
         Self {
-            setup: MemberSetup::from_status(cluster, &context.options.domain),
+            setup: CurrentMemberConfig::from_status(cluster, &context.options.domain),
             certificates: None,
-            written: context.memory.starting_status(cluster),
+            written: context.memory.status_at_reconcile_start(cluster),
             pods: None,
             done: None,
             silent_since: None,
@@ -67,8 +67,8 @@ pub(super) struct ReconcileRound<'a> {
 
 impl<'a> ReconcileRound<'a> {
     /// Whether `outcome` repeats the previous action, which means that the action has had no observable effect yet.
-    pub(super) fn repeats_last_action(&self, outcome: &Outcome) -> bool {
-        matches!(outcome, Outcome::Done(action) if self.progress.done.as_ref() == Some(action))
+    pub(super) fn repeats_last_action(&self, outcome: &ActionOutcome) -> bool {
+        matches!(outcome, ActionOutcome::Done(action) if self.progress.done.as_ref() == Some(action))
     }
 
     pub(super) fn executor(&self) -> Executor<'a> {

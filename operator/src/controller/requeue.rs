@@ -8,10 +8,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-use super::reconcile_state::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound};
+use super::reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextRoundTiming, ReconcileRound};
 use crate::{
-    etcd::CallFailed,
-    execute::{DeferReason, Outcome},
+    etcd::EtcdCallError,
+    execute::{ActionOutcome, DeferReason},
     observe::Observed,
     plan::Plan,
     report,
@@ -26,7 +26,7 @@ const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
 fn election_timeout(desired: &Desired) -> Duration {
-    let milliseconds = u64::try_from(desired.options.effective_election_ms());
+    let milliseconds = u64::try_from(desired.options.effective_election_timeout_ms());
     Duration::from_millis(milliseconds.unwrap_or_default())
 }
 
@@ -35,23 +35,23 @@ impl ReconcileRound<'_> {
     pub(super) fn schedule_next_round(
         &mut self,
         plan: &Plan,
-        done: Outcome,
+        done: ActionOutcome,
         observed: &Observed,
         electing: bool,
-    ) -> NextRound {
+    ) -> NextRoundTiming {
         let repeated = self.repeats_last_action(&done);
-        if let Outcome::Done(action) = &done {
+        if let ActionOutcome::Done(action) = &done {
             self.progress.done = Some(action.clone());
         }
         if repeated {
-            return NextRound::In(REPEATED_ACTION_DELAY);
+            return NextRoundTiming::In(REPEATED_ACTION_DELAY);
         }
-        if electing && matches!(done, Outcome::Nothing) {
-            return NextRound::AfterElection;
+        if electing && matches!(done, ActionOutcome::Nothing) {
+            return NextRoundTiming::AfterElection;
         }
         match self.next_round_with_backoff(plan, &done, observed) {
-            NextRound::In(pause) if self.progress.status_is_due => {
-                NextRound::In(pause.min(MIN_STATUS_INTERVAL))
+            NextRoundTiming::In(pause) if self.progress.status_is_due => {
+                NextRoundTiming::In(pause.min(MIN_STATUS_WRITE_INTERVAL))
             }
             again => again,
         }
@@ -60,34 +60,34 @@ impl ReconcileRound<'_> {
     fn next_round_with_backoff(
         &self,
         plan: &Plan,
-        outcome: &Outcome,
+        outcome: &ActionOutcome,
         observed: &Observed,
-    ) -> NextRound {
+    ) -> NextRoundTiming {
         let (context, longest) = (self.context, self.context.options.look_every);
         let what = match (outcome, &plan.waiting) {
-            (Outcome::Done(_), _) => {
+            (ActionOutcome::Done(_), _) => {
                 context.memory.reset_backoff(self.cluster);
-                return NextRound::Now;
+                return NextRoundTiming::Now;
             }
-            (Outcome::Nothing, None) => {
+            (ActionOutcome::Nothing, None) => {
                 context.memory.reset_backoff(self.cluster);
-                return NextRound::In(longest);
+                return NextRoundTiming::In(longest);
             }
             // Each retry is a write, and only the user can fix the cause.
-            (Outcome::NotNow { why: DeferReason::VolumeNotGrown(_), .. }, _) => {
-                return NextRound::In(longest);
+            (ActionOutcome::NotNow { why: DeferReason::VolumeNotGrown(_), .. }, _) => {
+                return NextRoundTiming::In(longest);
             }
-            (Outcome::NotNow { action, why }, _) => format!("{action} {}", why.label()),
-            (Outcome::Nothing, Some(waiting)) => waiting.reason().to_owned(),
+            (ActionOutcome::NotNow { action, why }, _) => format!("{action} {}", why.label()),
+            (ActionOutcome::Nothing, Some(waiting)) => waiting.reason().to_owned(),
         };
         let pause = context.memory.next_backoff_delay(self.cluster, what, longest);
         let too_young = matches!(
             outcome,
-            Outcome::NotNow { why: DeferReason::Etcd(CallFailed::UnhealthyCluster), .. }
+            ActionOutcome::NotNow { why: DeferReason::Etcd(EtcdCallError::UnhealthyCluster), .. }
         );
         let settled =
             too_young.then(|| time_until_min_voter_uptime(observed, context.backend.clock.now()));
-        NextRound::In(settled.unwrap_or_default().max(pause))
+        NextRoundTiming::In(settled.unwrap_or_default().max(pause))
     }
 
     /// Whether to delay reporting a quorum loss because a leader election may be in progress. Applies for at least

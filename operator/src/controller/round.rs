@@ -11,11 +11,11 @@ use tracing::{debug, error, warn};
 use super::{
     ReconcileFailed, events,
     observation::Observation,
-    reconcile_state::{MIN_STATUS_INTERVAL, NextRound, ReconcileRound},
-    status_patch::fit_to_installed_crd,
+    reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextRoundTiming, ReconcileRound},
+    status_patch::drop_fields_unknown_to_crd,
 };
 use crate::{
-    execute::{Executor, Outcome, TaskResult, WriteFailed, state_after_tasks},
+    execute::{ActionOutcome, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
     report,
@@ -30,7 +30,7 @@ impl ReconcileRound<'_> {
     pub(super) async fn run_round(
         mut self,
         objects: ClusterObjects,
-    ) -> Result<NextRound, ReconcileFailed> {
+    ) -> Result<NextRoundTiming, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
         let observation = match self.observe_cluster(objects).await? {
             ControlFlow::Continue(observation) => observation,
@@ -52,23 +52,23 @@ impl ReconcileRound<'_> {
         };
         let done = match may_act {
             Ok(true) => self.execute_plan(&plan, &observation).await,
-            _ => Ok(Outcome::Nothing),
+            _ => Ok(ActionOutcome::Nothing),
         };
         if let Err(ReconcileFailed::Write(failed)) = &done
             && let Some(refusal) = failed.permanent_rejection()
         {
             plan.waiting = Some(refusal);
         }
-        let outcome = done.as_ref().unwrap_or(&Outcome::Nothing);
+        let outcome = done.as_ref().unwrap_or(&ActionOutcome::Nothing);
         let electing = self.may_be_electing_leader(observed, observation.began);
-        let state = state_after_tasks(observation.observed, results);
+        let state = with_task_results(observation.observed, results);
         let is_reported = self.report_status(&plan, &state, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
         if !is_reported {
-            return Ok(NextRound::Now);
+            return Ok(NextRoundTiming::Now);
         }
         if !may_act {
-            return Ok(NextRound::In(AUTH_RETRY_DELAY));
+            return Ok(NextRoundTiming::In(AUTH_RETRY_DELAY));
         }
         Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
@@ -93,7 +93,7 @@ impl ReconcileRound<'_> {
         &mut self,
         plan: &Plan,
         observed: &Observed,
-        outcome: &Outcome,
+        outcome: &ActionOutcome,
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {
         let (context, desired) = (self.context, self.desired);
@@ -107,16 +107,17 @@ impl ReconcileRound<'_> {
         } else {
             report::compute_status(desired, observed, plan, outcome, now)
         };
-        let status = fit_to_installed_crd(context, status);
+        let status = drop_fields_unknown_to_crd(context, status);
         let metrics = &context.options.metrics;
         metrics.record_observation(desired, observed, plan, &status);
-        let continues = matches!(outcome, Outcome::Done(_)) && !self.repeats_last_action(outcome);
+        let continues =
+            matches!(outcome, ActionOutcome::Done(_)) && !self.repeats_last_action(outcome);
         let can_wait =
-            continues && report::differ_only_in_progress(&self.progress.written, &status);
+            continues && report::differ_only_in_progressing(&self.progress.written, &status);
         let just_written = context.memory.time_since_status_write(self.cluster);
         self.progress.status_is_due =
             report::differ_only_in_messages(&self.progress.written, &status)
-                && just_written.is_some_and(|age| age < MIN_STATUS_INTERVAL);
+                && just_written.is_some_and(|age| age < MIN_STATUS_WRITE_INTERVAL);
         if status == self.progress.written
             || can_wait
             || self.progress.status_is_due
@@ -136,15 +137,15 @@ impl ReconcileRound<'_> {
         &self,
         plan: &Plan,
         observation: &Observation,
-    ) -> Result<Outcome, ReconcileFailed> {
+    ) -> Result<ActionOutcome, ReconcileFailed> {
         if self.desired.paused {
-            return Ok(Outcome::Nothing);
+            return Ok(ActionOutcome::Nothing);
         }
         let (executor, observed) = (self.executor(), &observation.observed);
         let asked = plan.stop_precondition(self.desired, observed);
         let asked = asked.into_iter().chain(restore_precondition(plan, observed));
         if executor.check_preconditions(asked, Instant::now(), observed).await?.is_err() {
-            return Ok(Outcome::Nothing);
+            return Ok(ActionOutcome::Nothing);
         }
         if let Some(step) = &plan.seeding {
             match executor.execute_seed_step(step, observed).await {
@@ -177,10 +178,10 @@ impl ReconcileRound<'_> {
             if let Err(why) = executor.execute_restore_step(step, observed).await? {
                 debug!(cluster = self.desired.identity.name, ?step, %why, "restore step deferred");
             }
-            return Ok(Outcome::Nothing);
+            return Ok(ActionOutcome::Nothing);
         }
         let outcome = self.execute_action(&executor, plan, observed).await?;
-        match refused.filter(|_| matches!(outcome, Outcome::Nothing)) {
+        match refused.filter(|_| matches!(outcome, ActionOutcome::Nothing)) {
             Some(failed) => Err(failed.into()),
             None => Ok(outcome),
         }
@@ -191,16 +192,16 @@ impl ReconcileRound<'_> {
         executor: &Executor<'_>,
         plan: &Plan,
         observed: &Observed,
-    ) -> Result<Outcome, WriteFailed> {
+    ) -> Result<ActionOutcome, WriteFailed> {
         let (began, metrics) = (Instant::now(), &self.context.options.metrics);
         let outcome = executor.execute_action(plan, observed).await?;
         match &outcome {
-            Outcome::Nothing => {}
-            Outcome::Done(action) => {
-                metrics.record_action(action.reason(), began.elapsed());
+            ActionOutcome::Nothing => {}
+            ActionOutcome::Done(action) => {
+                metrics.record_action(action.event_reason(), began.elapsed());
                 events::report_action(self.context, self.cluster, self.desired, action).await;
             }
-            Outcome::NotNow { action, why } => {
+            ActionOutcome::NotNow { action, why } => {
                 metrics.count_error(why.label());
                 debug!(cluster = self.desired.identity.name, %action, %why, "action deferred");
             }

@@ -26,9 +26,9 @@ const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
     /// When the API server last rejected a status because the CRD has only the fields of the first operator release.
-    later_fields: LastRejection,
+    later_fields: LastCrdRejectionTime,
     /// When the CRD last rejected just `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals` in a status.
-    restore_fields: LastRejection,
+    restore_fields: LastCrdRejectionTime,
 }
 
 impl CrdCompatibility {
@@ -60,9 +60,9 @@ impl CrdCompatibility {
 }
 
 #[derive(Default)]
-struct LastRejection(Mutex<Option<Instant>>);
+struct LastCrdRejectionTime(Mutex<Option<Instant>>);
 
-impl LastRejection {
+impl LastCrdRejectionTime {
     fn is_recent(&self) -> bool {
         self.lock().is_some_and(|at| at.elapsed() < CRD_RECHECK_INTERVAL)
     }
@@ -79,7 +79,7 @@ impl LastRejection {
 
 /// Returns `status` without the fields that the installed CRD lacks. Server-side apply would reject the whole write
 /// because of them.
-pub(super) fn fit_to_installed_crd(
+pub(super) fn drop_fields_unknown_to_crd(
     context: &ReconcileContext,
     status: EtcdClusterStatus,
 ) -> EtcdClusterStatus {
@@ -90,7 +90,7 @@ pub(super) fn fit_to_installed_crd(
     }
 }
 
-pub(super) const UNKNOWN_FIELD_TEXT: &str = "field not declared in schema";
+pub(super) const UNKNOWN_FIELD_ERROR_TEXT: &str = "field not declared in schema";
 
 pub(super) async fn apply_status(
     context: &ReconcileContext,
@@ -113,7 +113,7 @@ pub(super) async fn apply_status(
         // Another operator has written a newer status, so this observation is stale.
         Some(live)
             if live.status.clone().unwrap_or_default()
-                != context.memory.starting_status(cluster) =>
+                != context.memory.status_at_reconcile_start(cluster) =>
         {
             context.memory.record_live_cluster(&live);
             let message =
@@ -144,7 +144,7 @@ pub(super) async fn apply_status_at_version(
             Ok(())
         }
         Err(kube::Error::Api(answer))
-            if answer.message.contains(UNKNOWN_FIELD_TEXT)
+            if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT)
                 && !context.old_crd.is_first_release_crd() =>
         {
             let status = context.old_crd.strip_rejected_fields(status);

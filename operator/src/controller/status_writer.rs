@@ -8,7 +8,7 @@
 use super::{
     ReconcileFailed, events,
     reconcile_state::ReconcileRound,
-    status_patch::{apply_status, fit_to_installed_crd},
+    status_patch::{apply_status, drop_fields_unknown_to_crd},
 };
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
@@ -38,7 +38,7 @@ impl ReconcileRound<'_> {
         })?;
         // An older CRD may have rejected some fields. Remembering those would make every later reconcile
         // start from a status that the API server does not have.
-        let status = fit_to_installed_crd(self.context, status);
+        let status = drop_fields_unknown_to_crd(self.context, status);
         let changes = report::transitions(&self.progress.written, &status);
         events::report_transitions(self.context, self.cluster, self.desired, &changes).await;
         self.context.memory.record_status_write(self.cluster, status.clone());

@@ -16,7 +16,7 @@ use tokio::{
 
 use super::{
     ReconcileContext, events,
-    status_patch::{apply_status_at_version, fit_to_installed_crd},
+    status_patch::{apply_status_at_version, drop_fields_unknown_to_crd},
 };
 use crate::{
     api::EtcdCluster,
@@ -31,7 +31,7 @@ use crate::{
 const POD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// How long a majority of members must be down before the status reports quorum loss. A crashed container restarts
 /// sooner than this, and clients merely wait during such a short gap.
-const RESTART_GRACE_PERIOD: Duration = Duration::from_secs(2);
+const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -84,13 +84,15 @@ async fn sync_status_with_pods(
             && should_members_run(context, &seen, &identity);
         outage = is_out.then(|| outage.unwrap_or_else(Instant::now));
         let lasts = outage.map(|since| since.elapsed());
-        let is_lost = lasts.is_some_and(|lasts| lasts >= RESTART_GRACE_PERIOD);
+        let is_lost = lasts.is_some_and(|lasts| lasts >= QUORUM_LOSS_REPORT_DELAY);
         if is_lost && reported.as_ref() == Some(&pods) {
             // A reconcile has since reached a quorum: a terminating member may still be running.
             return cluster;
         }
-        if is_lost || report::lists_stopped_members(&identity, &status, &pods) {
-            if write_stopped_status(context, &seen, &identity, pods.clone(), is_lost, limit).await {
+        if is_lost || report::lists_stopped_as_healthy(&identity, &status, &pods) {
+            if write_stopped_members_status(context, &seen, &identity, pods.clone(), is_lost, limit)
+                .await
+            {
                 reported = is_lost.then_some(pods);
                 (pause, limit) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
             } else {
@@ -100,7 +102,7 @@ async fn sync_status_with_pods(
             continue;
         }
         match lasts {
-            Some(lasts) => pause = RESTART_GRACE_PERIOD.saturating_sub(lasts),
+            Some(lasts) => pause = QUORUM_LOSS_REPORT_DELAY.saturating_sub(lasts),
             None => return cluster,
         }
     }
@@ -120,7 +122,7 @@ fn should_members_run(
 
 /// Updates the cluster's status to show which members have stopped, and returns `true` if it wrote the status. Reads
 /// the pods from the API server, falling back to `cached` on an error or after the timeout `limit`.
-async fn write_stopped_status(
+async fn write_stopped_members_status(
     context: &ReconcileContext,
     seen: &EtcdCluster,
     identity: &ClusterIdentity,
@@ -133,12 +135,12 @@ async fn write_stopped_status(
     let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
     let status = if is_lost && report::has_unreported_quorum_loss(identity, &before, &pods) {
         report::quorum_lost_status(identity, &before, &pods, now)
-    } else if report::lists_stopped_members(identity, &before, &pods) {
+    } else if report::lists_stopped_as_healthy(identity, &before, &pods) {
         report::mark_stopped_members(identity, &before, &pods, now)
     } else {
         return false;
     };
-    let (status, version) = (fit_to_installed_crd(context, status), seen.resource_version());
+    let (status, version) = (drop_fields_unknown_to_crd(context, status), seen.resource_version());
     let written = apply_status_at_version(context, seen, &status, version);
     if !matches!(timeout(limit, written).await, Ok(Ok(()))) {
         return false;

@@ -34,9 +34,9 @@ use tracing::{debug, warn};
 
 use super::Options;
 use crate::{
-    api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, EtcdUser, SpecVersion},
-    k8s::object::Namespaced,
-    observe::{LatestBackups, Packed, Packer, Stores},
+    api::{DesiredStateVersion, EtcdBackup, EtcdBackupStatus, EtcdCluster, EtcdUser},
+    k8s::object::NamespacedResource,
+    observe::{CompressedObject, LatestBackupTracker, ObjectCaches, ObjectCompressor},
     resources::backup::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
 };
 
@@ -46,14 +46,14 @@ const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 type WatchStream<K> = BoxStream<'static, Result<K, watcher::Error>>;
 
 /// The metadata of a changed object, which is enough to trigger a reconcile. The full object is in its cache.
-pub(super) type ChangedObject = PartialObjectMeta<EtcdCluster>;
+pub(super) type ChangedObjectMetadata = PartialObjectMeta<EtcdCluster>;
 
 /// The watch streams and caches of the cluster controller. A watch starts when its stream is polled.
-pub(super) struct Watches {
+pub(super) struct ClusterWatches {
     pub(super) clusters: WatchStream<EtcdCluster>,
     pub(super) cluster_store: Store<EtcdCluster>,
-    pub(super) owned: Vec<WatchStream<ChangedObject>>,
-    pub(super) stores: Stores,
+    pub(super) owned: Vec<WatchStream<ChangedObjectMetadata>>,
+    pub(super) stores: ObjectCaches,
     /// Clusters whose pods have changed.
     pub(super) touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
 }
@@ -69,13 +69,13 @@ pub(super) struct BackupWatches {
 pub(super) fn watch_backups(
     client: &Client,
     options: &Options,
-    latest: &LatestBackups,
+    latest: &LatestBackupTracker,
 ) -> BackupWatches {
     let (store, writer) = reflector::store();
     let tracker = latest.clone();
-    let guarded = scoped_api::<DeserializeGuard<EtcdBackup>>(client, options);
+    let guarded = api_for_watched_namespace::<DeserializeGuard<EtcdBackup>>(client, options);
     let backups = watcher::watcher(guarded, paged_watcher_config())
-        .try_filter_map(async |event| Ok(skip_unreadable(event)))
+        .try_filter_map(async |event| Ok(skip_unparsable_object(event)))
         .inspect_ok(move |event| tracker.apply_event(event))
         .backoff(WatchBackoff::default())
         .modify(move |backup| {
@@ -87,7 +87,7 @@ pub(super) fn watch_backups(
     let (pod_store, writer) = reflector::store();
     latest.set_pod_cache(pod_store.clone());
     let config = paged_watcher_config().labels(BACKUP_LABEL);
-    let pods = watcher::watcher(scoped_api::<Pod>(client, options), config)
+    let pods = watcher::watcher(api_for_watched_namespace::<Pod>(client, options), config)
         .backoff(WatchBackoff::default())
         .modify(|pod| {
             pod.managed_fields_mut().clear();
@@ -99,11 +99,11 @@ pub(super) fn watch_backups(
     BackupWatches { backups, store, pods, pod_store }
 }
 
-pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
+pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatches {
     let (cluster_store, writer) = reflector::store();
-    let guarded = scoped_api::<DeserializeGuard<EtcdCluster>>(client, options);
+    let guarded = api_for_watched_namespace::<DeserializeGuard<EtcdCluster>>(client, options);
     let clusters = watcher::watcher(guarded, paged_watcher_config())
-        .try_filter_map(async |event| Ok(skip_unreadable(event)))
+        .try_filter_map(async |event| Ok(skip_unparsable_object(event)))
         .backoff(WatchBackoff::default())
         .modify(|cluster| cluster.managed_fields_mut().clear())
         .reflect(writer)
@@ -114,17 +114,17 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
     let changed = Arc::<Notify>::default();
     let pods = watch_managed_kind(client, options, trim_pod_spec, &mut owned);
     let (touch, touched) = unbounded_channel();
-    let notifying = |stream: WatchStream<ChangedObject>| {
+    let notifying = |stream: WatchStream<ChangedObjectMetadata>| {
         let touch = touch.clone();
-        let notify = move |pod: &Result<ChangedObject, watcher::Error>| {
+        let notify = move |pod: &Result<ChangedObjectMetadata, watcher::Error>| {
             // The receiver lives as long as the watches.
-            let cluster = pod.as_ref().ok().and_then(cluster_of);
+            let cluster = pod.as_ref().ok().and_then(owning_cluster_ref);
             let _ = cluster.map(|cluster| touch.send(cluster));
         };
         stream.inspect(notify).boxed()
     };
     let mut owned = owned.into_iter().map(notifying).collect();
-    let stores = Stores {
+    let stores = ObjectCaches {
         pods,
         claims: watch_managed_kind(client, options, |_| (), &mut owned),
         stateful_sets: watch_managed_kind(client, options, |_| (), &mut owned),
@@ -133,7 +133,7 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
         budgets: watch_managed_kind(client, options, |_| (), &mut owned),
         policies: watch_managed_kind(client, options, |_| (), &mut owned),
         users: watch_users(client, options, &mut owned),
-        latest_backups: LatestBackups::default(),
+        latest_backups: LatestBackupTracker::default(),
         changed: Arc::clone(&changed),
     };
     let notifying = |stream: BoxStream<'static, _>| {
@@ -141,19 +141,19 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> Watches {
         stream.inspect(move |_| changed.notify_waiters()).boxed()
     };
     let owned = owned.into_iter().map(notifying).collect();
-    Watches { clusters, cluster_store, owned, stores, touched }
+    ClusterWatches { clusters, cluster_store, owned, stores, touched }
 }
 
 /// Creates the watch for EtcdUsers. It has no label selector, because users create these objects.
 fn watch_users(
     client: &Client,
     options: &Options,
-    streams: &mut Vec<WatchStream<ChangedObject>>,
+    streams: &mut Vec<WatchStream<ChangedObjectMetadata>>,
 ) -> Store<EtcdUser> {
     let (store, writer) = reflector::store();
-    let guarded = scoped_api::<DeserializeGuard<EtcdUser>>(client, options);
+    let guarded = api_for_watched_namespace::<DeserializeGuard<EtcdUser>>(client, options);
     let stream = watcher::watcher(guarded, paged_watcher_config())
-        .try_filter_map(async |event| Ok(skip_unreadable(event)))
+        .try_filter_map(async |event| Ok(skip_unparsable_object(event)))
         .backoff(WatchBackoff::default())
         .modify(|user| {
             user.managed_fields_mut().clear();
@@ -198,7 +198,7 @@ fn fill_empty_cluster_ref(user: &mut EtcdUser) {
 
 /// Drops watch events for objects that fail to deserialize, as after an operator rollback, so that one such object does
 /// not fail the whole watch. The cache keeps that object's last readable version.
-fn skip_unreadable<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
+fn skip_unparsable_object<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
 {
@@ -254,11 +254,11 @@ fn paged_watcher_config() -> watcher::Config {
 /// write different statuses would otherwise trigger each other's reconciles forever.
 fn reconcile_trigger_hash(cluster: &EtcdCluster) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
-    (SpecVersion::from_cluster(cluster), cluster.annotations()).hash(&mut hasher);
+    (DesiredStateVersion::from_cluster(cluster), cluster.annotations()).hash(&mut hasher);
     Some(hasher.finish())
 }
 
-pub(super) fn scoped_api<K>(client: &Client, options: &Options) -> Api<K>
+pub(super) fn api_for_watched_namespace<K>(client: &Client, options: &Options) -> Api<K>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
 {
@@ -272,26 +272,29 @@ fn watch_managed_kind<K>(
     client: &Client,
     options: &Options,
     strip: fn(&mut K),
-    streams: &mut Vec<WatchStream<ChangedObject>>,
-) -> Store<Packed<K>>
+    streams: &mut Vec<WatchStream<ChangedObjectMetadata>>,
+) -> Store<CompressedObject<K>>
 where
-    K: Namespaced + Send + Sync + 'static,
+    K: NamespacedResource + Send + Sync + 'static,
 {
     let (store, writer) = reflector::store();
-    let packer = Packer::default();
+    let packer = ObjectCompressor::default();
     let config = paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
-    let stream = watcher::watcher(scoped_api::<K>(client, options), config)
+    let stream = watcher::watcher(api_for_watched_namespace::<K>(client, options), config)
         .backoff(WatchBackoff::default())
         .modify(move |object| {
             object.managed_fields_mut().clear();
             strip(object);
         })
-        .map_ok(move |event| pack_event(&packer, event));
+        .map_ok(move |event| pack_watch_event(&packer, event));
     streams.push(changed_object_stream(reflector(writer, stream).touched_objects()));
     store
 }
 
-fn pack_event<K>(packer: &Packer, event: watcher::Event<K>) -> watcher::Event<Packed<K>>
+fn pack_watch_event<K>(
+    packer: &ObjectCompressor,
+    event: watcher::Event<K>,
+) -> watcher::Event<CompressedObject<K>>
 where
     K: Resource<DynamicType = ()> + Serialize,
 {
@@ -335,8 +338,8 @@ impl Backoff for WatchBackoff {
 }
 
 fn changed_object_stream<K>(
-    stream: impl Stream<Item = Result<Packed<K>, watcher::Error>> + Send + 'static,
-) -> WatchStream<ChangedObject>
+    stream: impl Stream<Item = Result<CompressedObject<K>, watcher::Error>> + Send + 'static,
+) -> WatchStream<ChangedObjectMetadata>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
@@ -345,7 +348,7 @@ where
         .boxed()
 }
 
-fn to_changed_object(metadata: ObjectMeta) -> ChangedObject {
+fn to_changed_object(metadata: ObjectMeta) -> ChangedObjectMetadata {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
@@ -362,7 +365,7 @@ fn drop_watch_errors<K: Send + 'static>(
 
 /// Returns the cluster that an object belongs to. Uses labels, because PVCs and pods are not directly owned by the
 /// cluster.
-pub(super) fn cluster_of(object: &ChangedObject) -> Option<ObjectRef<EtcdCluster>> {
+pub(super) fn owning_cluster_ref(object: &ChangedObjectMetadata) -> Option<ObjectRef<EtcdCluster>> {
     // The log archiver pod has no instance label, so that no Service of the user selects it.
     let cluster =
         object.labels().get(INSTANCE_LABEL).or_else(|| object.labels().get(CLUSTER_LABEL))?;
@@ -383,9 +386,9 @@ mod tests {
             });
             serde_json::from_value(cluster).expect("metadata")
         };
-        assert!(skip_unreadable(Event::InitApply(event("Running"))).is_some());
-        assert!(skip_unreadable(Event::InitApply(event("Dancing"))).is_none());
-        let gone = skip_unreadable(Event::Delete(event("Dancing")));
+        assert!(skip_unparsable_object(Event::InitApply(event("Running"))).is_some());
+        assert!(skip_unparsable_object(Event::InitApply(event("Dancing"))).is_none());
+        let gone = skip_unparsable_object(Event::Delete(event("Dancing")));
         assert!(matches!(gone, Some(Event::Delete(it)) if it.name_any() == "demo"));
     }
 

@@ -9,7 +9,7 @@ use std::{
 
 use etcd_client::{PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 
-use super::{CallFailed, MemberClient, quorum_call};
+use super::{EtcdCallError, MemberClient, call_with_quorum_timeout};
 use crate::api::Access;
 
 /// An etcd key range `[first, end)`. If `end` is empty, the range is the single key `first`. If `end` is one zero byte,
@@ -95,8 +95,8 @@ impl fmt::Display for AccessChange {
 const PROBE_USER_NAME: &str = "?";
 
 /// Infers from a login error whether etcd authentication is enabled. Returns an inconclusive error unchanged.
-fn infer_auth_enabled(failed: CallFailed) -> Result<bool, CallFailed> {
-    let CallFailed::Refused { message, .. } = &failed else {
+fn infer_auth_enabled(failed: EtcdCallError) -> Result<bool, EtcdCallError> {
+    let EtcdCallError::Refused { message, .. } = &failed else {
         return Err(failed);
     };
     if message.contains("authentication failed") {
@@ -111,23 +111,23 @@ fn infer_auth_enabled(failed: CallFailed) -> Result<bool, CallFailed> {
 impl MemberClient {
     /// Whether etcd authentication is enabled. `etcd-client` has no `AuthStatus` call, so this attempts a login and
     /// inspects the error.
-    pub async fn is_auth_enabled(&self) -> Result<bool, CallFailed> {
+    pub async fn is_auth_enabled(&self) -> Result<bool, EtcdCallError> {
         let mut client = self.client.auth_client();
         let login = client.authenticate(PROBE_USER_NAME.to_owned(), PROBE_USER_NAME.to_owned());
-        match quorum_call(login).await {
+        match call_with_quorum_timeout(login).await {
             Ok(_) => Ok(true),
             Err(failed) => infer_auth_enabled(failed),
         }
     }
 
-    pub async fn roles(&self) -> Result<Vec<String>, CallFailed> {
+    pub async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {
         let mut client = self.client.auth_client();
-        Ok(quorum_call(client.role_list()).await?.roles().to_vec())
+        Ok(call_with_quorum_timeout(client.role_list()).await?.roles().to_vec())
     }
 
-    pub async fn permissions(&self, role: &str) -> Result<Permissions, CallFailed> {
+    pub async fn role_permissions(&self, role: &str) -> Result<Permissions, EtcdCallError> {
         let mut client = self.client.auth_client();
-        let found = quorum_call(client.role_get(role)).await?;
+        let found = call_with_quorum_timeout(client.role_get(role)).await?;
         let found = found.permissions().into_iter().map(|permission| {
             let keys =
                 KeyRange { first: permission.key().to_vec(), end: permission.range_end().to_vec() };
@@ -141,24 +141,28 @@ impl MemberClient {
         Ok(found.collect())
     }
 
-    pub async fn users(&self) -> Result<Vec<String>, CallFailed> {
+    pub async fn list_users(&self) -> Result<Vec<String>, EtcdCallError> {
         let mut client = self.client.auth_client();
-        Ok(quorum_call(client.user_list()).await?.users().to_vec())
+        Ok(call_with_quorum_timeout(client.user_list()).await?.users().to_vec())
     }
 
-    pub async fn user_roles(&self, user: &str) -> Result<BTreeSet<String>, CallFailed> {
+    pub async fn user_roles(&self, user: &str) -> Result<BTreeSet<String>, EtcdCallError> {
         let mut client = self.client.auth_client();
-        let found = quorum_call(client.user_get(user)).await?;
+        let found = call_with_quorum_timeout(client.user_get(user)).await?;
         Ok(found.roles().iter().cloned().collect())
     }
 
     /// Applies a change to users, roles or authentication. Any change can fail other clients' in-flight writes
     /// ("revision of auth store is old"), so callers must skip changes that are not needed.
-    pub async fn change_access(&self, change: &AccessChange) -> Result<(), CallFailed> {
+    pub async fn change_access(&self, change: &AccessChange) -> Result<(), EtcdCallError> {
         let mut client = self.client.auth_client();
         match change {
-            AccessChange::AddRole(role) => quorum_call(client.role_add(role)).await.map(drop),
-            AccessChange::DeleteRole(role) => quorum_call(client.role_delete(role)).await.map(drop),
+            AccessChange::AddRole(role) => {
+                call_with_quorum_timeout(client.role_add(role)).await.map(drop)
+            }
+            AccessChange::DeleteRole(role) => {
+                call_with_quorum_timeout(client.role_delete(role)).await.map(drop)
+            }
             AccessChange::Grant(role, keys, access) => {
                 let kind = match access {
                     Access::Read => PermissionType::Read,
@@ -167,23 +171,29 @@ impl MemberClient {
                 };
                 let permission = etcd_client::Permission::new(kind, keys.first.clone())
                     .with_range_end(keys.end.clone());
-                quorum_call(client.role_grant_permission(role, permission)).await.map(drop)
+                call_with_quorum_timeout(client.role_grant_permission(role, permission))
+                    .await
+                    .map(drop)
             }
             AccessChange::Revoke(role, keys) => {
                 let end = RoleRevokePermissionOptions::new().with_range_end(keys.end.clone());
                 let revoke = client.role_revoke_permission(role, keys.first.clone(), Some(end));
-                quorum_call(revoke).await.map(drop)
+                call_with_quorum_timeout(revoke).await.map(drop)
             }
             AccessChange::AddUser(user) => {
                 let options = UserAddOptions::new().with_no_pwd();
-                quorum_call(client.user_add(user, "", Some(options))).await.map(drop)
+                call_with_quorum_timeout(client.user_add(user, "", Some(options))).await.map(drop)
             }
-            AccessChange::DeleteUser(user) => quorum_call(client.user_delete(user)).await.map(drop),
+            AccessChange::DeleteUser(user) => {
+                call_with_quorum_timeout(client.user_delete(user)).await.map(drop)
+            }
             AccessChange::GiveRole { user, role } => {
-                quorum_call(client.user_grant_role(user, role)).await.map(drop)
+                call_with_quorum_timeout(client.user_grant_role(user, role)).await.map(drop)
             }
-            AccessChange::Enable => quorum_call(client.auth_enable()).await.map(drop),
-            AccessChange::Disable => quorum_call(client.auth_disable()).await.map(drop),
+            AccessChange::Enable => call_with_quorum_timeout(client.auth_enable()).await.map(drop),
+            AccessChange::Disable => {
+                call_with_quorum_timeout(client.auth_disable()).await.map(drop)
+            }
         }
     }
 }
@@ -198,7 +208,7 @@ mod tests {
     fn only_a_rejected_login_means_auth_is_enabled() {
         let infer = |code, message: &str| {
             let message = message.to_owned();
-            infer_auth_enabled(CallFailed::Refused { code, message }).ok()
+            infer_auth_enabled(EtcdCallError::Refused { code, message }).ok()
         };
         let refused = "etcdserver: authentication failed, invalid user ID or password";
         assert_eq!(infer(Code::InvalidArgument, refused), Some(true));

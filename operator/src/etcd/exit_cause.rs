@@ -63,13 +63,13 @@ const EXIT_PATTERNS: [(&str, ExitCause); 18] = [
 impl ExitCause {
     /// Infers the exit cause from a container's termination message. `None` if no known etcd log text is in it.
     #[must_use]
-    pub fn of(message: &str) -> Option<Self> {
+    pub fn from_message(message: &str) -> Option<Self> {
         EXIT_PATTERNS.into_iter().find(|(text, _)| message.contains(text)).map(|(_, cause)| cause)
     }
 
     /// Whether the member's data is lost, as opposed to temporarily inaccessible.
     #[must_use]
-    pub fn tell_of_a_loss(self) -> bool {
+    pub fn is_data_loss(self) -> bool {
         match self {
             Self::NoData | Self::LogLost | Self::LogCorrupt | Self::DatabaseCorrupt => true,
             Self::NoConfiguration

@@ -13,7 +13,7 @@ pub const LOGIN_REQUIRED_MESSAGE: &str =
 /// Error from a call to an etcd member. Messages and codes are from etcd's `api/v3rpc/rpctypes/error.go`, verified on
 /// 3.5 and 3.6.
 #[derive(Debug, thiserror::Error)]
-pub enum CallFailed {
+pub enum EtcdCallError {
     /// etcd rejected a membership change because a voter is down or has been connected for less than five seconds.
     #[error("etcd rejected the change for now: a voter is down or started less than 5 s ago")]
     UnhealthyCluster,
@@ -51,7 +51,7 @@ pub enum CallFailed {
     Refused { code: Code, message: String },
 }
 
-impl CallFailed {
+impl EtcdCallError {
     /// A stable label for metrics and conditions.
     #[must_use]
     pub fn label(&self) -> &'static str {
@@ -72,7 +72,7 @@ impl CallFailed {
         }
     }
 
-    fn from_status(status: &tonic::Status, deadline: Duration) -> Self {
+    fn from_grpc_status(status: &tonic::Status, deadline: Duration) -> Self {
         let message = status.message();
         let has = |text: &str| message.contains(text);
         let rejections = [
@@ -108,7 +108,7 @@ impl CallFailed {
 
     pub(super) fn from_error(error: etcd_client::Error, deadline: Duration) -> Self {
         match error {
-            etcd_client::Error::GRpcStatus(status) => Self::from_status(&status, deadline),
+            etcd_client::Error::GRpcStatus(status) => Self::from_grpc_status(&status, deadline),
             other => Self::Unreachable(other.into()),
         }
     }
@@ -121,7 +121,7 @@ mod tests {
 
     fn error_label(code: Code, message: &str) -> &'static str {
         let status = tonic::Status::new(code, message);
-        CallFailed::from_status(&status, QUORUM_CALL_TIMEOUT).label()
+        EtcdCallError::from_grpc_status(&status, QUORUM_CALL_TIMEOUT).label()
     }
 
     #[test]

@@ -15,7 +15,7 @@ use etcd_client::{
 };
 
 pub use access::{AccessChange, KeyRange, Permissions};
-pub use failure::{CallFailed, LOGIN_REQUIRED_MESSAGE};
+pub use failure::{EtcdCallError, LOGIN_REQUIRED_MESSAGE};
 
 use crate::api::version::EtcdVersion;
 pub use crate::compat::etcd::*;
@@ -26,7 +26,7 @@ pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Timeout for `HashKV` and physical compaction, which may read gigabytes.
-pub const HASH_TIMEOUT: Duration = Duration::from_secs(300);
+pub const HASH_KV_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Timeout for defragmentation. etcd continues defragmenting after the caller disconnects.
 pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -43,7 +43,7 @@ pub struct KvHash {
 
 /// A member's response to etcd's `Status` call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberReport {
+pub struct MemberStatusResponse {
     pub member_id: u64,
     /// ID of the cluster that the member believes it belongs to.
     pub cluster_id: u64,
@@ -63,11 +63,11 @@ pub struct MemberReport {
     pub errors: Vec<String>,
 }
 
-impl MemberReport {
+impl MemberStatusResponse {
     /// Whether a CORRUPT alarm names this member. Always `false` before etcd 3.6. The alarm does not prove that this
     /// member is the corrupt one: see [`Self::has_any_corrupt_alarm`].
     #[must_use]
-    pub fn has_corrupt_alarm(&self) -> bool {
+    pub fn is_named_in_corrupt_alarm(&self) -> bool {
         let is_recent =
             self.version.parse::<EtcdVersion>().is_ok_and(|it| (it.major, it.minor) >= (3, 6));
         is_recent && self.corrupt_members().any(|id| id == self.member_id)
@@ -75,32 +75,32 @@ impl MemberReport {
 
     /// Returns the IDs of the members named in CORRUPT alarms, including members that have since been removed.
     pub fn corrupt_members(&self) -> impl Iterator<Item = u64> + '_ {
-        self.corrupt_alarms().filter(|id| *id != 0)
+        self.corrupt_alarm_member_ids().filter(|id| *id != 0)
     }
 
     /// Whether there is a CORRUPT alarm for member ID 0, which means that etcd found a mismatch but could not identify
     /// the corrupt member.
     #[must_use]
     pub fn has_unattributed_corrupt_alarm(&self) -> bool {
-        self.corrupt_alarms().any(|id| id == 0)
+        self.corrupt_alarm_member_ids().any(|id| id == 0)
     }
 
     /// Whether there is any CORRUPT alarm. The alarm does not reliably identify the corrupt member: if the leader is
     /// corrupt, etcd's periodic check names a healthy follower (`PeriodicCheck` in `corrupt.go`).
     #[must_use]
     pub fn has_any_corrupt_alarm(&self) -> bool {
-        self.corrupt_alarms().next().is_some()
+        self.corrupt_alarm_member_ids().next().is_some()
     }
 
     /// Returns the member ID of each CORRUPT alarm, including 0 for an alarm that names no member.
-    pub fn corrupt_alarms(&self) -> impl Iterator<Item = u64> + '_ {
+    pub fn corrupt_alarm_member_ids(&self) -> impl Iterator<Item = u64> + '_ {
         self.members_with_alarm("alarm:CORRUPT")
     }
 
     /// Returns the IDs of the members that have `alarm`, or 0 for an alarm without a member ID. Parses status errors of
     /// the form `memberID:<decimal> alarm:<KIND>`, ignoring whitespace, which varies by etcd release.
     fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
-        self.normalized_alarms().filter_map(move |text| {
+        self.errors_without_whitespace().filter_map(move |text| {
             let member = text.strip_suffix(alarm)?;
             match member.strip_prefix("memberID:") {
                 Some(id) => id.parse().ok(),
@@ -112,7 +112,7 @@ impl MemberReport {
     /// Whether any member has a NOSPACE alarm. etcd rejects writes until the database is compacted and defragmented and
     /// the alarm is disarmed.
     #[must_use]
-    pub fn has_space_alarm(&self) -> bool {
+    pub fn has_nospace_alarm(&self) -> bool {
         self.members_with_space_alarm().next().is_some()
     }
 
@@ -121,7 +121,7 @@ impl MemberReport {
     }
 
     /// Returns the reported alarms and errors with whitespace removed.
-    fn normalized_alarms(&self) -> impl Iterator<Item = String> + '_ {
+    fn errors_without_whitespace(&self) -> impl Iterator<Item = String> + '_ {
         self.errors.iter().map(|error| error.split_whitespace().collect())
     }
 }
@@ -175,16 +175,16 @@ impl MemberClient {
     }
 
     /// Returns the member's status. Does not need quorum.
-    pub async fn member_report(&self) -> Result<MemberReport, CallFailed> {
+    pub async fn fetch_member_report(&self) -> Result<MemberStatusResponse, EtcdCallError> {
         self.status().await.map(|(report, _)| report)
     }
 
     /// Returns the member's status and its database details. Does not need quorum.
-    pub async fn status(&self) -> Result<(MemberReport, DatabaseStatus), CallFailed> {
+    pub async fn status(&self) -> Result<(MemberStatusResponse, DatabaseStatus), EtcdCallError> {
         let mut client = self.client.clone();
         let mut status = call_with_timeout(LOCAL_CALL_TIMEOUT, client.status()).await?;
         let header = status.take_header();
-        let report = MemberReport {
+        let report = MemberStatusResponse {
             member_id: header.as_ref().map_or(0, ResponseHeader::member_id),
             cluster_id: header.as_ref().map_or(0, ResponseHeader::cluster_id),
             leader: Some(status.leader()).filter(|leader| *leader != 0),
@@ -214,14 +214,14 @@ impl MemberClient {
     /// read gets a short timeout: it needs only one round trip, and waiting longer would delay failure detection.
     ///
     /// # Errors
-    /// See [`CallFailed`]. An error means that the membership is unknown, never that it is empty.
-    pub async fn membership(&self) -> Result<Vec<Member>, CallFailed> {
+    /// See [`EtcdCallError`]. An error means that the membership is unknown, never that it is empty.
+    pub async fn linearizable_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
         self.confirm_quorum().await?;
         self.local_member_list().await
     }
 
     /// Returns this member's local copy of the member list, which may be stale.
-    pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, CallFailed> {
+    pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
         let mut client = self.client.clone();
         let list = call_with_timeout(LOCAL_CALL_TIMEOUT, client.member_list()).await?;
         let members = list.members().iter().map(|member| Member {
@@ -235,128 +235,128 @@ impl MemberClient {
     }
 
     /// Performs a linearizable read to confirm that the member is in contact with a quorum.
-    pub async fn confirm_quorum(&self) -> Result<(), CallFailed> {
+    pub async fn confirm_quorum(&self) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
         match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
-            Ok(_) | Err(CallFailed::WantsLogin) => Ok(()),
+            Ok(_) | Err(EtcdCallError::WantsLogin) => Ok(()),
             Err(failed) => Err(failed),
         }
     }
 
     /// Returns a revision that includes every write acknowledged before the call.
-    pub async fn revision(&self) -> Result<i64, CallFailed> {
+    pub async fn linearizable_revision(&self) -> Result<i64, EtcdCallError> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
-        let read = quorum_call(client.get("\0", Some(read))).await?;
+        let read = call_with_quorum_timeout(client.get("\0", Some(read))).await?;
         Ok(read.header().map_or(0, ResponseHeader::revision))
     }
 
     /// Hashes all keys at `revision`.
     ///
     /// # Errors
-    /// See [`CallFailed`]; [`CallFailed::Compacted`] if the revision has been compacted.
-    pub async fn hash(&self, revision: i64) -> Result<KvHash, CallFailed> {
+    /// See [`EtcdCallError`]; [`EtcdCallError::Compacted`] if the revision has been compacted.
+    pub async fn hash(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
         let mut client = self.client.clone();
-        let hashed = call_with_timeout(HASH_TIMEOUT, client.hash_kv(revision)).await?;
+        let hashed = call_with_timeout(HASH_KV_TIMEOUT, client.hash_kv(revision)).await?;
         Ok(KvHash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
     }
 
     /// Compacts history up to `revision` and waits for the physical compaction. Does nothing if history is already
     /// compacted that far.
-    pub async fn compact(&self, revision: i64) -> Result<(), CallFailed> {
+    pub async fn compact(&self, revision: i64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         let options = CompactionOptions::new().with_physical();
-        match call_with_timeout(HASH_TIMEOUT, client.compact(revision, Some(options))).await {
-            Ok(_) | Err(CallFailed::Compacted) => Ok(()),
+        match call_with_timeout(HASH_KV_TIMEOUT, client.compact(revision, Some(options))).await {
+            Ok(_) | Err(EtcdCallError::Compacted) => Ok(()),
             Err(failed) => Err(failed),
         }
     }
 
     /// Whether history has been compacted beyond `compact_revision`.
-    pub async fn has_compacted_since(&self, compact_revision: i64) -> Result<bool, CallFailed> {
+    pub async fn has_compacted_since(&self, compact_revision: i64) -> Result<bool, EtcdCallError> {
         let mut client = self.client.clone();
         let revision = compact_revision.max(1);
         let read = GetOptions::new().with_count_only().with_serializable().with_revision(revision);
         match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
             Ok(_) => Ok(false),
-            Err(CallFailed::Compacted) => Ok(true),
+            Err(EtcdCallError::Compacted) => Ok(true),
             Err(failed) => Err(failed),
         }
     }
 
     /// Returns the granted TTL of a lease in seconds, or `None` if the lease no longer exists.
-    pub async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, CallFailed> {
+    pub async fn granted_lease_ttl(&self, lease: i64) -> Result<Option<i64>, EtcdCallError> {
         let mut client = self.client.clone();
-        let response = quorum_call(client.lease_time_to_live(lease, None)).await?;
+        let response = call_with_quorum_timeout(client.lease_time_to_live(lease, None)).await?;
         Ok(Some(response.granted_ttl()).filter(|it| *it > 0))
     }
 
     /// Adds a learner and returns its ID.
     ///
     /// # Errors
-    /// See [`CallFailed`]; after [`CallFailed::Undecided`] read the membership before trying again.
-    pub async fn add_learner(&self, peer_url: &str) -> Result<u64, CallFailed> {
+    /// See [`EtcdCallError`]; after [`EtcdCallError::Undecided`] read the membership before trying again.
+    pub async fn add_learner(&self, peer_url: &str) -> Result<u64, EtcdCallError> {
         let mut client = self.client.clone();
         let options = MemberAddOptions::new().with_is_learner();
-        let added = quorum_call(client.member_add([peer_url], Some(options))).await?;
+        let added = call_with_quorum_timeout(client.member_add([peer_url], Some(options))).await?;
         Ok(added.member().map_or(0, etcd_client::Member::id))
     }
 
-    pub async fn promote(&self, id: u64) -> Result<(), CallFailed> {
+    pub async fn promote_learner(&self, id: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
-        quorum_call(client.member_promote(id)).await.map(drop)
+        call_with_quorum_timeout(client.member_promote(id)).await.map(drop)
     }
 
-    pub async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), CallFailed> {
+    pub async fn update_peer_url(&self, id: u64, url: &str) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
-        quorum_call(client.member_update(id, [url.to_owned()])).await.map(drop)
+        call_with_quorum_timeout(client.member_update(id, [url.to_owned()])).await.map(drop)
     }
 
-    pub async fn remove(&self, id: u64) -> Result<(), CallFailed> {
+    pub async fn remove_member(&self, id: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
-        quorum_call(client.member_remove(id)).await.map(drop)
+        call_with_quorum_timeout(client.member_remove(id)).await.map(drop)
     }
 
-    pub async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), CallFailed> {
-        self.disarm(AlarmType::Corrupt, id).await
+    pub async fn disarm_corrupt_alarm(&self, id: u64) -> Result<(), EtcdCallError> {
+        self.disarm_alarm(AlarmType::Corrupt, id).await
     }
 
-    pub async fn disarm_space_alarm(&self, id: u64) -> Result<(), CallFailed> {
-        self.disarm(AlarmType::Nospace, id).await
+    pub async fn disarm_space_alarm(&self, id: u64) -> Result<(), EtcdCallError> {
+        self.disarm_alarm(AlarmType::Nospace, id).await
     }
 
-    async fn disarm(&self, alarm: AlarmType, id: u64) -> Result<(), CallFailed> {
+    async fn disarm_alarm(&self, alarm: AlarmType, id: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         let mut options = AlarmOptions::new();
         options.with_member(id);
         let call = client.alarm(AlarmAction::Deactivate, alarm, Some(options));
-        quorum_call(call).await.map(drop)
+        call_with_quorum_timeout(call).await.map(drop)
     }
 
     /// Defragments the member's database. The member serves no reads or writes until it finishes.
-    pub async fn defragment(&self) -> Result<(), CallFailed> {
+    pub async fn defragment(&self) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         call_with_timeout(DEFRAGMENT_TIMEOUT, client.defragment()).await.map(drop)
     }
 
     /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
-    pub async fn enable_downgrade(&self, to: EtcdVersion) -> Result<(), CallFailed> {
+    pub async fn enable_downgrade(&self, to: EtcdVersion) -> Result<(), EtcdCallError> {
         let to = format!("{}.{}", to.major, to.minor);
-        self.downgrade(DowngradeOptions::Enable(to)).await
+        self.send_downgrade_request(DowngradeOptions::Enable(to)).await
     }
 
-    pub async fn cancel_downgrade(&self) -> Result<(), CallFailed> {
-        self.downgrade(DowngradeOptions::Cancel).await
+    pub async fn cancel_downgrade(&self) -> Result<(), EtcdCallError> {
+        self.send_downgrade_request(DowngradeOptions::Cancel).await
     }
 
-    async fn downgrade(&self, options: DowngradeOptions) -> Result<(), CallFailed> {
+    async fn send_downgrade_request(&self, options: DowngradeOptions) -> Result<(), EtcdCallError> {
         let mut client = self.client.maintenance_client();
-        quorum_call(client.downgrade(options)).await.map(drop)
+        call_with_quorum_timeout(client.downgrade(options)).await.map(drop)
     }
 
     /// Transfers leadership to another member. Must be called on the leader.
-    pub async fn move_leader(&self, to: u64) -> Result<(), CallFailed> {
+    pub async fn move_leader(&self, to: u64) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
         // waiting, and the operator would not observe the members in the meantime.
@@ -364,18 +364,20 @@ impl MemberClient {
     }
 }
 
-async fn quorum_call<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, CallFailed> {
+async fn call_with_quorum_timeout<T>(
+    call: impl Future<Output = Result<T, Error>>,
+) -> Result<T, EtcdCallError> {
     call_with_timeout(QUORUM_CALL_TIMEOUT, call).await
 }
 
 async fn call_with_timeout<T>(
     deadline: Duration,
     call: impl Future<Output = Result<T, Error>>,
-) -> Result<T, CallFailed> {
+) -> Result<T, EtcdCallError> {
     match tokio::time::timeout(deadline, call).await {
         Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(error)) => Err(CallFailed::from_error(error, deadline)),
-        Err(_) => Err(CallFailed::Undecided(deadline)),
+        Ok(Err(error)) => Err(EtcdCallError::from_error(error, deadline)),
+        Err(_) => Err(EtcdCallError::Undecided(deadline)),
     }
 }
 
@@ -385,7 +387,7 @@ mod tests {
 
     #[test]
     fn corrupt_alarm_may_have_no_member_id() {
-        let report_from = |version: &str, errors: &[&str]| MemberReport {
+        let report_from = |version: &str, errors: &[&str]| MemberStatusResponse {
             member_id: 7,
             cluster_id: 1,
             leader: None,
@@ -399,15 +401,18 @@ mod tests {
         };
         let report = |errors: &[&str]| report_from("3.6.16", errors);
         let unattributed = report(&["alarm:CORRUPT "]);
-        assert!(unattributed.has_unattributed_corrupt_alarm() && !unattributed.has_corrupt_alarm());
+        assert!(
+            unattributed.has_unattributed_corrupt_alarm()
+                && !unattributed.is_named_in_corrupt_alarm()
+        );
         assert_eq!(unattributed.corrupt_members().count(), 0);
         let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
-        assert!(named.has_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());
+        assert!(named.is_named_in_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());
         assert!(named.has_any_corrupt_alarm());
         let old_release = report_from("3.5.6", &["memberID:7 alarm:CORRUPT "]);
-        assert!(old_release.has_any_corrupt_alarm() && !old_release.has_corrupt_alarm());
+        assert!(old_release.has_any_corrupt_alarm() && !old_release.is_named_in_corrupt_alarm());
         // Recorded from etcd 3.7.4.
         let other_spacing = report(&["memberID:7  alarm:CORRUPT"]);
-        assert!(other_spacing.has_corrupt_alarm() && !other_spacing.has_space_alarm());
+        assert!(other_spacing.is_named_in_corrupt_alarm() && !other_spacing.has_nospace_alarm());
     }
 }

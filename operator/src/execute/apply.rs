@@ -29,10 +29,10 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Executor, ObservedVersion, WriteFailed, create_from_json, write_failed};
+use super::{Executor, ObservedVersion, WriteFailed, create_from_json, new_write_error};
 use crate::{
-    api::{EtcdClusterStatus, PeerConnections, RetentionPolicy, SpecVersion},
-    k8s::{object::Namespaced, quantity},
+    api::{DesiredStateVersion, EtcdClusterStatus, PeerConnections, RetentionPolicy},
+    k8s::{object::NamespacedResource, quantity},
     observe,
     observe::{LiveObjects, Observed, UnownedObject},
     plan::Plan,
@@ -64,7 +64,7 @@ fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
     spec.volume_claim_templates.as_ref()?.first()
 }
 
-fn has_peer_tls(claim: &PersistentVolumeClaim) -> bool {
+fn pvc_records_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     let data = claim.annotations().get(MEMBER_ANNOTATION);
     data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
 }
@@ -87,8 +87,8 @@ impl Executor<'_> {
         if plan.config.is_none() && plan.replicas.is_none() {
             return Ok(());
         }
-        let fingerprint = self.inputs_fingerprint(plan, live);
-        if self.memory.is_known_in_sync(self.cluster, fingerprint) {
+        let fingerprint = self.hash_apply_inputs(plan, live);
+        if self.memory.are_objects_known_in_sync(self.cluster, fingerprint) {
             return Ok(());
         }
         let basis = MembershipSource {
@@ -98,15 +98,15 @@ impl Executor<'_> {
             is_latest: OnceCell::new(),
         };
         if self.apply_drifted_objects(plan, live, &basis).await? {
-            self.memory.record_in_sync(self.cluster, fingerprint);
+            self.memory.record_objects_in_sync(self.cluster, fingerprint);
         }
         Ok(())
     }
 
     /// Hashes all inputs of the applied objects, including the `resourceVersion` of each live object.
-    fn inputs_fingerprint(&self, plan: &Plan, live: &LiveObjects) -> u64 {
+    fn hash_apply_inputs(&self, plan: &Plan, live: &LiveObjects) -> u64 {
         let mut hasher = DefaultHasher::new();
-        SpecVersion::from_cluster(self.cluster).hash(&mut hasher);
+        DesiredStateVersion::from_cluster(self.cluster).hash(&mut hasher);
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
@@ -228,7 +228,7 @@ impl Executor<'_> {
             let configs: Api<ConfigMap> = self.namespaced_api();
             let config = configs.get_opt(&name).await;
             let config =
-                config.map_err(|source| write_failed("read", "ConfigMap", name, source))?;
+                config.map_err(|source| new_write_error("read", "ConfigMap", name, source))?;
             // Ignore a ConfigMap left by a deleted cluster of the same name.
             let ours = config.filter(|it| observe::is_owned_by(it, owner));
             let cached = basis.config.and_then(ResourceExt::resource_version);
@@ -313,8 +313,8 @@ impl Executor<'_> {
         &'a self,
         existing: impl Iterator<Item = &'a PersistentVolumeClaim>,
     ) -> &'a Quantity {
-        let sizes = existing.filter_map(observe::minimum_size);
-        sizes.fold(&self.desired.storage_size, quantity::larger)
+        let sizes = existing.filter_map(observe::minimum_pvc_size);
+        sizes.fold(&self.desired.storage_size, quantity::max_quantity)
     }
 
     /// Creates missing PVCs for current members, before the StatefulSet controller creates ones that are too small or
@@ -352,20 +352,20 @@ impl Executor<'_> {
         class: Option<&Option<String>>,
         size: &Quantity,
     ) -> Result<bool, WriteFailed> {
-        let mut claim = stateful_set::owned_claim(self.desired, name.clone(), size);
+        let mut claim = stateful_set::claim_with_owner_reference(self.desired, name.clone(), size);
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
         }
         self.create_object::<PersistentVolumeClaim>(name, claim).await
     }
 
-    pub(super) async fn create_object<K: Namespaced>(
+    pub(super) async fn create_object<K: NamespacedResource>(
         &self,
         name: String,
         object: Value,
     ) -> Result<bool, WriteFailed> {
         let created = create_from_json::<K>(&self.namespaced_api(), object).await;
-        created.map_err(|source| write_failed("create", &K::kind(&()), name, source))
+        created.map_err(|source| new_write_error("create", &K::kind(&()), name, source))
     }
 
     /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
@@ -393,7 +393,7 @@ impl Executor<'_> {
                 version: member.version.clone()?,
                 // An older CRD prunes `status.tls`.
                 over_tls: over_tls
-                    .unwrap_or_else(|| self.desired.tls.is_some() && has_peer_tls(claim)),
+                    .unwrap_or_else(|| self.desired.tls.is_some() && pvc_records_peer_tls(claim)),
             };
             Some(data.to_string())
         };
@@ -418,7 +418,7 @@ impl Executor<'_> {
             } else {
                 let name = identity.pvc_name(*ordinal);
                 let rendered =
-                    stateful_set::claim_ownership(self.desired, &name, member.as_deref());
+                    stateful_set::claim_ownership_patch(self.desired, &name, member.as_deref());
                 self.server_side_apply(Some(claim), &rendered).await
             };
             match written {
@@ -452,7 +452,7 @@ impl Executor<'_> {
     }
 
     /// Applies `rendered` if the live object has drifted from it. Returns `true` if no write was needed.
-    async fn apply_if_drifted<K: Namespaced>(
+    async fn apply_if_drifted<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,
@@ -467,7 +467,7 @@ impl Executor<'_> {
         let is_in_sync = |live: &K| {
             let live = json!(live);
             drift::is_in_sync(&live, rendered)
-                || drift::is_in_sync(&drift::without_added_items(&live, rendered), rendered)
+                || drift::is_in_sync(&drift::without_extra_list_items(&live, rendered), rendered)
         };
         if live.is_some_and(is_in_sync) {
             return Ok(true);
@@ -483,7 +483,7 @@ impl Executor<'_> {
         Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
     }
 
-    async fn apply_unless_stale<K: Namespaced>(
+    async fn apply_unless_stale<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,
@@ -497,7 +497,7 @@ impl Executor<'_> {
 
     /// Applies `rendered` with server-side apply. Skips the write if the same one was just made and the cache lags.
     /// Does not recreate `live` if it has been deleted meanwhile, because the EtcdCluster may have been deleted too.
-    async fn server_side_apply<K: Namespaced>(
+    async fn server_side_apply<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,
@@ -527,7 +527,8 @@ impl Executor<'_> {
         {
             return Ok(());
         }
-        applied.map_err(|source| write_failed("apply", &K::kind(&()), name.to_owned(), source))?;
+        applied
+            .map_err(|source| new_write_error("apply", &K::kind(&()), name.to_owned(), source))?;
         self.memory.record_applied(self.cluster, object, rendered, seen);
         Ok(())
     }

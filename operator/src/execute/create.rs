@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{
     error::permanent_rejection,
-    k8s::object::Namespaced,
+    k8s::object::NamespacedResource,
     resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
 };
 
@@ -18,7 +18,7 @@ use crate::{
 ///
 /// # Errors
 /// Any API error other than `AlreadyExists`.
-pub(crate) async fn create_if_missing<K: Namespaced>(
+pub(crate) async fn create_if_missing<K: NamespacedResource>(
     objects: &Api<K>,
     object: &K,
 ) -> kube::Result<bool> {
@@ -32,7 +32,7 @@ pub(crate) async fn create_if_missing<K: Namespaced>(
 }
 
 /// Creates an object from its JSON form unless it exists, and returns whether it was created.
-pub(crate) async fn create_from_json<K: Namespaced>(
+pub(crate) async fn create_from_json<K: NamespacedResource>(
     objects: &Api<K>,
     object: Value,
 ) -> kube::Result<bool> {

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Executor, WriteFailed};
 use crate::{
-    k8s::object::Namespaced,
+    k8s::object::NamespacedResource,
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
@@ -47,7 +47,7 @@ fn pod_spec_or_ports(object: &Value) -> Value {
 impl Executor<'_> {
     /// Removes the fields and list items that someone added to `live` by hand. Returns `true` if no write is needed,
     /// for example because nothing was added, or because a webhook restores the additions after every removal.
-    pub(super) async fn remove_manual_additions<K: Namespaced>(
+    pub(super) async fn remove_manual_additions<K: NamespacedResource>(
         &self,
         live: &K,
         desired: &Value,
@@ -68,8 +68,11 @@ impl Executor<'_> {
         };
         let is_template = !desired["spec"]["template"].is_null();
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
-        let without = if is_template { without_additions } else { drift::without_added_items };
-        let Some(change) = merge_patch(&has, &without(&has, &usual)) else { return Ok(true) };
+        let without =
+            if is_template { without_extra_fields } else { drift::without_extra_list_items };
+        let Some(change) = diff_as_merge_patch(&has, &without(&has, &usual)) else {
+            return Ok(true);
+        };
         if !self.is_spec_current().await? {
             return Ok(false);
         }
@@ -95,7 +98,7 @@ impl Executor<'_> {
 
     /// Overwrites a Service's ports, or a pod template's containers, with a merge patch. This undoes a manual edit of a
     /// port number. Server-side apply would keep the edited port too, and fail because two ports share a name.
-    pub(super) async fn replace_ports<K: Namespaced>(
+    pub(super) async fn replace_ports<K: NamespacedResource>(
         &self,
         live: &K,
         desired: &Value,
@@ -134,7 +137,7 @@ impl Executor<'_> {
     }
 
     /// Returns the object as the API server would create it, using a dry run. `None` if the request fails.
-    async fn dry_run_create<K: Namespaced>(&self, desired: &Value) -> Option<Value> {
+    async fn dry_run_create<K: NamespacedResource>(&self, desired: &Value) -> Option<Value> {
         let mut another = desired.clone();
         let metadata = another["metadata"].as_object_mut()?;
         let name = metadata.remove("name")?;
@@ -169,7 +172,7 @@ fn is_api_server_default(key: &str, value: &Value) -> bool {
 }
 
 /// Returns a copy of `has` without the fields and list items that `usual` lacks. Items are matched by merge key.
-fn without_additions(has: &Value, usual: &Value) -> Value {
+fn without_extra_fields(has: &Value, usual: &Value) -> Value {
     match (has, usual) {
         (Value::Object(has), Value::Object(usual)) => {
             let kept = has.iter().filter_map(|(key, value)| {
@@ -177,9 +180,9 @@ fn without_additions(has: &Value, usual: &Value) -> Value {
                 let value = match drift::pair_by_merge_key(key, value, usual) {
                     Some(pairs) => pairs
                         .into_iter()
-                        .map(|(has, usual)| without_additions(has, usual))
+                        .map(|(has, usual)| without_extra_fields(has, usual))
                         .collect(),
-                    None => without_additions(value, usual),
+                    None => without_extra_fields(value, usual),
                 };
                 Some((key.clone(), value))
             });
@@ -187,7 +190,7 @@ fn without_additions(has: &Value, usual: &Value) -> Value {
         }
         (Value::Array(has), Value::Array(usual)) if has.len() == usual.len() => {
             let pairs = has.iter().zip(usual);
-            pairs.map(|(has, usual)| without_additions(has, usual)).collect()
+            pairs.map(|(has, usual)| without_extra_fields(has, usual)).collect()
         }
         _ => has.clone(),
     }
@@ -226,13 +229,13 @@ fn collect_removed_paths(has: &Value, kept: &Value, place: &str, gone: &mut Vec<
 }
 
 /// Returns the JSON merge patch (RFC 7386) from `from` to `to`, or `None` if they are equal. Lists are replaced whole.
-fn merge_patch(from: &Value, to: &Value) -> Option<Value> {
+fn diff_as_merge_patch(from: &Value, to: &Value) -> Option<Value> {
     match (from, to) {
         _ if from == to => None,
         (Value::Object(from), Value::Object(to)) => {
             let changes = from.iter().filter_map(|(key, value)| {
                 let change = match to.get(key) {
-                    Some(to) => merge_patch(value, to)?,
+                    Some(to) => diff_as_merge_patch(value, to)?,
                     None => Value::Null,
                 };
                 Some((key.clone(), change))
@@ -255,17 +258,17 @@ mod tests {
             "dnsPolicy": "ClusterFirst", "hostAliases": [{"ip": "10.0.0.1"}],
         });
         assert!(has_extra_fields(&usual, &desired), "fields added by a webhook count as extra");
-        assert_eq!(merge_patch(&usual, &without_additions(&usual, &usual)), None);
+        assert_eq!(diff_as_merge_patch(&usual, &without_extra_fields(&usual, &usual)), None);
         let mut edited = usual.clone();
         edited["hostNetwork"] = json!(true);
         edited["containers"][0]["stdin"] = json!(true);
-        let undone = merge_patch(&edited, &without_additions(&edited, &usual));
+        let undone = diff_as_merge_patch(&edited, &without_extra_fields(&edited, &usual));
         let expected = json!({"hostNetwork": null, "containers": usual["containers"]});
         assert_eq!(undone, Some(expected));
         edited["containers"] =
             json!([{"name": "mine"}, edited["containers"][0], {"name": "proxy"}]);
         edited["containers"][1]["env"] = json!([{"name": "A"}]);
-        let kept = without_additions(&edited, &usual);
+        let kept = without_extra_fields(&edited, &usual);
         assert_eq!(kept, usual);
         let mut gone = Vec::new();
         collect_removed_paths(&edited, &kept, "", &mut gone);

@@ -27,18 +27,18 @@ use std::collections::BTreeMap;
 use kube::Api;
 use tokio::{sync::OnceCell, time::Instant};
 
-pub(crate) use backup::tasks::{TaskResult, state_after_tasks};
+pub(crate) use backup::tasks::{TaskResult, with_task_results};
 pub(crate) use create::{create_agent_pod, create_from_json, create_if_missing};
-pub use outcome::{DeferReason, Outcome, WriteFailed};
+pub use outcome::{ActionOutcome, DeferReason, WriteFailed};
 use write::ObservedVersion;
 pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
 pub use crate::compat::execute::*;
 use crate::{
-    api::{EtcdCluster, SpecVersion},
+    api::{DesiredStateVersion, EtcdCluster},
     backend::Backend,
     etcd::MemberClient,
-    k8s::{lease_guard::LeaseGuard, object::Namespaced},
+    k8s::{lease_guard::LeaseGuard, object::NamespacedResource},
     memory::ReconcileMemory,
     observe::{ConnectionPool, Observed},
     plan::{Action, Plan},
@@ -48,7 +48,12 @@ use crate::{
 /// The result of a step: done, deferred, or a failed Kubernetes request.
 type StepResult = Result<Result<(), DeferReason>, WriteFailed>;
 
-fn write_failed(verb: &'static str, kind: &str, name: String, source: kube::Error) -> WriteFailed {
+fn new_write_error(
+    verb: &'static str,
+    kind: &str,
+    name: String,
+    source: kube::Error,
+) -> WriteFailed {
     WriteFailed { verb, kind: kind.to_owned(), name, source }
 }
 
@@ -78,16 +83,16 @@ impl Executor<'_> {
     /// Executes the plan's action, if it has one.
     ///
     /// # Errors
-    /// [`WriteFailed`] if a Kubernetes request fails. An etcd error is returned as an [`Outcome`].
+    /// [`WriteFailed`] if a Kubernetes request fails. An etcd error is returned as an [`ActionOutcome`].
     pub async fn execute_action(
         &self,
         plan: &Plan,
         observed: &Observed,
-    ) -> Result<Outcome, WriteFailed> {
-        let Some(action) = plan.action.clone() else { return Ok(Outcome::Nothing) };
+    ) -> Result<ActionOutcome, WriteFailed> {
+        let Some(action) = plan.action.clone() else { return Ok(ActionOutcome::Nothing) };
         if !self.is_spec_current().await? {
             let why = DeferReason::Stale("the EtcdCluster");
-            return Ok(Outcome::NotNow { action, why });
+            return Ok(ActionOutcome::NotNow { action, why });
         }
         let (pods, claims) = (&observed.pods, &observed.claims);
         let pod =
@@ -110,11 +115,11 @@ impl Executor<'_> {
                 self.expand_volume(*ordinal, claim(ordinal, uid), size).await?
             }
             Action::UpdateImage { ordinal, uid } => {
-                let image = observed.template_image(self.desired);
+                let image = observed.image_for_new_pods(self.desired);
                 self.update_image(*ordinal, pod(ordinal, uid), image).await?
             }
             Action::WakeKubelet { ordinal, uid } => {
-                self.resync_pod(*ordinal, pod(ordinal, uid)).await?
+                self.trigger_kubelet_pod_sync(*ordinal, pod(ordinal, uid)).await?
             }
             Action::KeepVolume { ordinal, uid, volume } => {
                 self.retain_volume(*ordinal, claim(ordinal, uid), volume).await?
@@ -122,8 +127,8 @@ impl Executor<'_> {
             _ => self.execute_etcd_action(&action, observed).await?,
         };
         Ok(match result {
-            Ok(()) => Outcome::Done(action),
-            Err(why) => Outcome::NotNow { action, why },
+            Ok(()) => ActionOutcome::Done(action),
+            Err(why) => ActionOutcome::NotNow { action, why },
         })
     }
 
@@ -145,21 +150,21 @@ impl Executor<'_> {
         member: &MemberClient,
         action: &Action,
     ) -> Result<(), DeferReason> {
-        self.lease.check()?;
+        self.lease.ensure_lease_held()?;
         match action {
             Action::AddLearner { ordinal } => {
                 let url = self.desired.identity.peer_url(*ordinal);
                 member.add_learner(&url).await.map(drop)?;
             }
-            Action::Promote { id, .. } => member.promote(*id).await?,
+            Action::Promote { id, .. } => member.promote_learner(*id).await?,
             Action::MoveLeader { id, .. } | Action::PassLeadership { id, .. } => {
                 member.move_leader(*id).await?;
             }
             Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => {
-                member.remove(*id).await?;
+                member.remove_member(*id).await?;
             }
             Action::UpdatePeerUrl { ordinal, id, secure } => {
-                let url = self.desired.identity.peer_url_with_tls(*ordinal, *secure);
+                let url = self.desired.identity.peer_url_for_tls_mode(*ordinal, *secure);
                 member.update_peer_url(*id, &url).await?;
             }
             Action::DisarmAlarm { id } => member.disarm_corrupt_alarm(*id).await?,
@@ -186,7 +191,7 @@ impl Executor<'_> {
     pub async fn is_spec_current(&self) -> Result<bool, WriteFailed> {
         let ask = || async {
             // Skip the read if a recent API server response already confirmed this version.
-            Ok(self.memory.is_spec_confirmed(self.cluster) || self.live_spec_matches().await?)
+            Ok(self.memory.is_cached_spec_current(self.cluster) || self.live_spec_matches().await?)
         };
         self.latest.get_or_try_init(ask).await.copied()
     }
@@ -194,7 +199,7 @@ impl Executor<'_> {
     async fn read_live_cluster(&self) -> Result<Option<EtcdCluster>, WriteFailed> {
         let name = &self.desired.identity.name;
         let live = self.namespaced_api::<EtcdCluster>().get_opt(name).await;
-        live.map_err(|source| write_failed("read", "EtcdCluster", name.clone(), source))
+        live.map_err(|source| new_write_error("read", "EtcdCluster", name.clone(), source))
     }
 
     /// Fetches the EtcdCluster, and returns whether it still exists with the spec that this reconcile started from.
@@ -202,7 +207,8 @@ impl Executor<'_> {
         let live = self.read_live_cluster().await?;
         live.iter().for_each(|live| self.memory.record_live_cluster(live));
         Ok(live.is_some_and(|live| {
-            SpecVersion::from_cluster(&live) == SpecVersion::from_cluster(self.cluster)
+            DesiredStateVersion::from_cluster(&live)
+                == DesiredStateVersion::from_cluster(self.cluster)
         }))
     }
 
@@ -229,7 +235,7 @@ impl Executor<'_> {
         Err(DeferReason::NobodyToAsk(last))
     }
 
-    pub(crate) fn namespaced_api<K: Namespaced>(&self) -> Api<K> {
+    pub(crate) fn namespaced_api<K: NamespacedResource>(&self) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), &self.desired.identity.namespace)
     }
 }

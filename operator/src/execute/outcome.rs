@@ -5,14 +5,14 @@
 
 use crate::{
     error::permanent_rejection,
-    etcd::CallFailed,
+    etcd::EtcdCallError,
     k8s::lease_guard::NotLeading,
     plan::{Action, Waiting},
 };
 
 /// Result of executing the plan's action.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum ActionOutcome {
     /// The plan had no action.
     Nothing,
     Done(Action),
@@ -28,7 +28,7 @@ pub enum Outcome {
 pub enum DeferReason {
     /// etcd rejected the call or did not respond.
     #[error(transparent)]
-    Etcd(#[from] CallFailed),
+    Etcd(#[from] EtcdCallError),
     /// This operator no longer holds the leader election Lease.
     #[error(transparent)]
     NotLeading(#[from] NotLeading),

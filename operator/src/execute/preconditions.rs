@@ -12,10 +12,10 @@ use kube::{
 };
 use tokio::time::Instant;
 
-use super::{DeferReason, Executor, WriteFailed, write_failed};
+use super::{DeferReason, Executor, WriteFailed, new_write_error};
 use crate::{
-    k8s::object::Namespaced,
-    observe::{Observed, VolumeReachability, approved_removals, lookup_volume_topology},
+    k8s::object::NamespacedResource,
+    observe::{Observed, VolumeReachability, approved_removals, lookup_volume_reachability},
     plan::{DataLoss, Precondition},
     resources::FIELD_MANAGER,
 };
@@ -121,7 +121,7 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> Result<(), DeferReason> {
         let identity = &self.desired.identity;
-        let ours = ListParams::default().labels(&identity.selector());
+        let ours = ListParams::default().labels(&identity.label_selector());
         let claims = self.namespaced_api::<PersistentVolumeClaim>().list(&ours).await;
         let claims = claims.map_or_else(|_| Vec::new(), |list| list.items);
         for ordinal in members {
@@ -134,7 +134,7 @@ impl Executor<'_> {
             let live = claims.iter().find(|claim| claim.name_any() == name);
             // A PVC without the operator's label is missing from the list, so get it by name.
             let keeps = match (seen, live) {
-                (Some(seen), Some(live)) => is_same_undeleted_pvc(live, &seen.uid),
+                (Some(seen), Some(live)) => has_uid_and_is_not_terminating(live, &seen.uid),
                 _ => self.has_intact_pvc(ordinal, observed).await,
             };
             if !keeps {
@@ -158,15 +158,16 @@ impl Executor<'_> {
         let identity = &self.desired.identity;
         let volume = observed.claims.get(&ordinal).and_then(|it| it.volume.as_ref());
         if let (DataLoss::VolumeUnreachable, Some(volume)) = (loss, volume)
-            && lookup_volume_topology(&self.backend.kube, volume).await != VolumeReachability::Gone
+            && lookup_volume_reachability(&self.backend.kube, volume).await
+                != VolumeReachability::Gone
         {
             return Err(DeferReason::Unproven {
                 claim: identity.pvc_name(ordinal),
-                pod: identity.member(ordinal),
+                pod: identity.member_name(ordinal),
             });
         }
         let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
-        let (name, pod) = (identity.member(ordinal), observed.pods.get(&ordinal));
+        let (name, pod) = (identity.member_name(ordinal), observed.pods.get(&ordinal));
         let version = pod.filter(|_| matches!(loss, DataLoss::Said(_) | DataLoss::NewerFormat));
         let version = version.map(|pod| pod.revision.as_str());
         let uid = pod.map(|pod| pod.uid.clone());
@@ -201,7 +202,7 @@ impl Executor<'_> {
         let asked = staying.map(async |(endpoint, _)| {
             let dial = self.backend.etcd.as_ref();
             let member = self.connections.connect(dial, endpoint).await.ok()?;
-            member.member_report().await.ok()?.leader
+            member.fetch_member_report().await.ok()?.leader
         });
         if join_all(asked).await.iter().all(Option::is_some) {
             return Ok(());
@@ -216,7 +217,7 @@ impl Executor<'_> {
         Ok(live.is_some_and(|it| approved_removals(&it).contains(&id)))
     }
 
-    pub(super) async fn is_object_unchanged<K: Namespaced>(
+    pub(super) async fn is_object_unchanged<K: NamespacedResource>(
         &self,
         name: &str,
         uid: Option<String>,
@@ -242,7 +243,7 @@ impl Executor<'_> {
         let Some(seen) = observed.claims.get(&ordinal) else { return true };
         let claims = self.namespaced_api::<PersistentVolumeClaim>();
         let live = claims.get_opt(&self.desired.identity.pvc_name(ordinal)).await;
-        live.ok().flatten().is_some_and(|live| is_same_undeleted_pvc(&live, &seen.uid))
+        live.ok().flatten().is_some_and(|live| has_uid_and_is_not_terminating(&live, &seen.uid))
     }
 
     /// Asks the API server whether the member's PVC is still missing, terminating or unbound. A PVC that the user has
@@ -257,7 +258,7 @@ impl Executor<'_> {
         let name = identity.pvc_name(ordinal);
         let found = claims.get_opt(&name).await;
         let found = found.map_err(|source| {
-            write_failed("read", "PersistentVolumeClaim", name.clone(), source)
+            new_write_error("read", "PersistentVolumeClaim", name.clone(), source)
         })?;
         let Some(claim) = found.filter(|it| it.metadata.deletion_timestamp.is_none()) else {
             return Ok(true);
@@ -267,17 +268,18 @@ impl Executor<'_> {
             let was_observed = observed
                 .claims
                 .get(&ordinal)
-                .is_some_and(|it| is_same_undeleted_pvc(&claim, &it.uid));
+                .is_some_and(|it| has_uid_and_is_not_terminating(&claim, &it.uid));
             return Ok(was_observed && claim.spec.is_none_or(|spec| spec.volume_name.is_none()));
         }
         let patch = Patch::Merge(serde_json::json!({"metadata": {"labels": labels}}));
         let params = PatchParams::apply(FIELD_MANAGER);
         let labelled = claims.patch(&name, &params, &patch).await;
-        labelled.map_err(|source| write_failed("label", "PersistentVolumeClaim", name, source))?;
+        labelled
+            .map_err(|source| new_write_error("label", "PersistentVolumeClaim", name, source))?;
         Ok(false)
     }
 }
 
-fn is_same_undeleted_pvc(live: &PersistentVolumeClaim, seen: &str) -> bool {
+fn has_uid_and_is_not_terminating(live: &PersistentVolumeClaim, seen: &str) -> bool {
     live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(seen)
 }

@@ -12,14 +12,14 @@ use k8s_openapi::{
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
 
-use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, write_failed};
+use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, new_write_error};
 use crate::{
     observe::{Observed, admission_rejection},
-    plan::{Plan, RestartReason, quorum},
+    plan::{Plan, RestartReason, quorum_size},
     resources::{pod, stateful_set},
 };
 
-const RESYNC_INTERVAL_SECS: i64 = 30;
+const STATEFUL_SET_RESYNC_SECS: i64 = 30;
 
 /// Fragment of the API server's eviction error when a user's PodDisruptionBudget also selects the pod.
 const MULTIPLE_PDBS_MESSAGE: &str = "more than one PodDisruptionBudget";
@@ -36,14 +36,14 @@ impl Executor<'_> {
         observed: &Observed,
     ) -> StepResult {
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
-        if why.can_wait()
+        if why.can_be_postponed()
             && serves
             && pdb_allows_eviction(plan.protected_voters)
             && let Some(evicted) = self.evict(ordinal, seen).await?
         {
             return Ok(evicted);
         }
-        let name = self.desired.identity.member(ordinal);
+        let name = self.desired.identity.member_name(ordinal);
         self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
     }
 
@@ -66,8 +66,8 @@ impl Executor<'_> {
         let answer = admission_rejection(kube, identity, &set, ordinal, true).await;
         match answer.filter(|answer| !answer.message.contains("exceeded quota")) {
             Some(answer) => {
-                let (name, answer) = (identity.member(ordinal), kube::Error::Api(answer));
-                Err(write_failed("create", "Pod", name, answer))
+                let (name, answer) = (identity.member_name(ordinal), kube::Error::Api(answer));
+                Err(new_write_error("create", "Pod", name, answer))
             }
             None => Ok(()),
         }
@@ -80,7 +80,7 @@ impl Executor<'_> {
         ordinal: u32,
         seen: ObservedVersion<'_>,
     ) -> Result<Option<Result<(), DeferReason>>, WriteFailed> {
-        let name = self.desired.identity.member(ordinal);
+        let name = self.desired.identity.member_name(ordinal);
         // Check the pod first. The API server charges an eviction to the budget before it checks preconditions, and
         // refunds a failed one only after two minutes.
         let uid = Some(seen.uid.to_owned());
@@ -103,9 +103,9 @@ impl Executor<'_> {
                 404 | 409 => Ok(Some(Err(DeferReason::Stale("the pod")))),
                 403 => Ok(None),
                 500 if status.message.contains(MULTIPLE_PDBS_MESSAGE) => Ok(None),
-                _ => Err(write_failed("evict", "Pod", name, kube::Error::Api(status))),
+                _ => Err(new_write_error("evict", "Pod", name, kube::Error::Api(status))),
             },
-            Err(source) => Err(write_failed("evict", "Pod", name, source)),
+            Err(source) => Err(new_write_error("evict", "Pod", name, source)),
         }
     }
 
@@ -115,13 +115,17 @@ impl Executor<'_> {
         seen: ObservedVersion<'_>,
         image: &str,
     ) -> StepResult {
-        let name = self.desired.identity.member(ordinal);
+        let name = self.desired.identity.member_name(ordinal);
         let change = pod::image_patch(seen.uid, seen.version, image);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
-    pub(super) async fn resync_pod(&self, ordinal: u32, seen: ObservedVersion<'_>) -> StepResult {
-        let name = self.desired.identity.member(ordinal);
+    pub(super) async fn trigger_kubelet_pod_sync(
+        &self,
+        ordinal: u32,
+        seen: ObservedVersion<'_>,
+    ) -> StepResult {
+        let name = self.desired.identity.member_name(ordinal);
         let change = pod::resync_patch(seen.uid, seen.version);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
@@ -133,7 +137,7 @@ impl Executor<'_> {
         set: &StatefulSet,
         now: Timestamp,
     ) -> Result<(), WriteFailed> {
-        let round = now.as_second() - now.as_second().rem_euclid(RESYNC_INTERVAL_SECS);
+        let round = now.as_second() - now.as_second().rem_euclid(STATEFUL_SET_RESYNC_SECS);
         let time = Timestamp::from_second(round).unwrap_or(now).to_string();
         let annotations = set.annotations();
         if annotations.get(stateful_set::POD_MISSING_ANNOTATION) == Some(&time)
@@ -152,7 +156,7 @@ impl Executor<'_> {
 /// so a requested restart deletes the pod instead.
 fn pdb_allows_eviction(voters: u32) -> bool {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
-    quorum(voters) < voters
+    quorum_size(voters) < voters
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::{Executor, WriteFailed, write::delete_with_grace_period, write_failed};
+use super::{Executor, WriteFailed, new_write_error, write::delete_with_grace_period};
 use crate::{
     observe::Observed,
     plan::{SeedDeletion, SeedStep},
@@ -13,16 +13,16 @@ use crate::{
         FIELD_MANAGER,
         pod::resync_patch,
         seed_pod::{
-            INITIAL_SPEC_ANNOTATION, InitialCluster, initial_size_limit_patch, initial_spec_value,
-            seed_pod, seed_pod_name,
+            INITIAL_SPEC_ANNOTATION, InitialCluster, initial_size_limit_patch, seed_pod,
+            seed_pod_name, size_and_template_hash,
         },
-        stateful_set::owned_claim,
+        stateful_set::claim_with_owner_reference,
     },
 };
 
 /// Grace period for deleting a seed pod. It is not 0, because kubelet 1.34 without `cgroupsPerQOS` can panic when a pod
 /// that has just started is force-deleted.
-const DELETION_GRACE_SECS: u32 = 1;
+const SEED_POD_GRACE_PERIOD_SECS: u32 = 1;
 
 impl Executor<'_> {
     pub(crate) async fn execute_seed_step(
@@ -74,9 +74,10 @@ impl Executor<'_> {
         let (desired, name) = (self.desired, self.desired.identity.pvc_name(ordinal));
         match observed.claims.get(&ordinal) {
             None => {
-                let mut claim = owned_claim(desired, name.clone(), &desired.storage_size);
+                let mut claim =
+                    claim_with_owner_reference(desired, name.clone(), &desired.storage_size);
                 claim["metadata"]["annotations"][INITIAL_SPEC_ANNOTATION] =
-                    json!(initial_spec_value(desired));
+                    json!(size_and_template_hash(desired));
                 self.create_object::<PersistentVolumeClaim>(name, claim).await.map(drop)
             }
             Some(claim) => {
@@ -104,7 +105,7 @@ impl Executor<'_> {
             return Ok(());
         }
         self.memory.record_applied(self.cluster, object, &request, None);
-        let grace = if how == SeedDeletion::Forced { 0 } else { DELETION_GRACE_SECS };
+        let grace = if how == SeedDeletion::Forced { 0 } else { SEED_POD_GRACE_PERIOD_SECS };
         let mut done =
             delete_with_grace_period(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
         if done.is_ok() && how == SeedDeletion::ForMembers {
@@ -114,7 +115,7 @@ impl Executor<'_> {
         match done {
             // The pod is gone, or has been replaced by another of the same name.
             Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => Ok(()),
-            done => done.map_err(|source| write_failed("delete", "Pod", name, source)),
+            done => done.map_err(|source| new_write_error("delete", "Pod", name, source)),
         }
     }
 }

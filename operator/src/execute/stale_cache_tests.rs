@@ -41,7 +41,7 @@ async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
     });
     let members = [0, 1].map(|ordinal| Member {
         id: ordinal.into(),
-        name: desired.identity.member(ordinal),
+        name: desired.identity.member_name(ordinal),
         peer_urls: vec![desired.identity.peer_url(ordinal)],
         client_urls: Vec::new(),
         learner: false,

@@ -10,7 +10,7 @@ use kube::{
 };
 use serde_json::Value;
 
-use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, write_failed};
+use super::{DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, new_write_error};
 use crate::resources::{FIELD_MANAGER, stateful_set};
 
 impl Executor<'_> {
@@ -36,17 +36,22 @@ impl Executor<'_> {
     ) -> StepResult {
         let params = PatchParams::apply(FIELD_MANAGER);
         let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
-        let retained = Patch::Merge(stateful_set::retain_volume_patch());
+        let retained = Patch::Merge(stateful_set::retain_reclaim_policy_patch());
         let how = match volumes.patch(volume, &params, &retained).await {
-            Ok(_) => stateful_set::RETENTION_BY_PV,
+            Ok(_) => stateful_set::RETAINED_OBJECT_PV,
             Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => {
-                stateful_set::RETENTION_BY_PVC
+                stateful_set::RETAINED_OBJECT_PVC
             }
             Err(source) => {
-                return Err(write_failed("patch", "PersistentVolume", volume.to_owned(), source));
+                return Err(new_write_error(
+                    "patch",
+                    "PersistentVolume",
+                    volume.to_owned(),
+                    source,
+                ));
             }
         };
-        let change = stateful_set::data_retention_patch(seen.uid, seen.version, how);
+        let change = stateful_set::mark_data_retained_patch(seen.uid, seen.version, how);
         self.patch_claim(ordinal, change).await
     }
 

@@ -11,8 +11,8 @@ use kube::{
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{DeferReason, Executor, StepResult, WriteFailed, write_failed};
-use crate::{k8s::object::Namespaced, resources::FIELD_MANAGER};
+use super::{DeferReason, Executor, StepResult, WriteFailed, new_write_error};
+use crate::{k8s::object::NamespacedResource, resources::FIELD_MANAGER};
 
 /// The UID and `resourceVersion` of an observed object, used as write preconditions.
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ fn has_status_code(error: &kube::Error, codes: &[u16]) -> bool {
 }
 
 /// Deletes an object with a UID precondition, so that a replacement with the same name survives.
-pub(crate) async fn delete_by_uid<K: Namespaced>(
+pub(crate) async fn delete_by_uid<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,
@@ -42,7 +42,7 @@ pub(crate) async fn delete_by_uid<K: Namespaced>(
 }
 
 /// Deletes the object with this UID with a grace period of zero. Used when its node is unreachable.
-pub(crate) async fn force_delete<K: Namespaced>(
+pub(crate) async fn force_delete<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,
     uid: String,
@@ -50,7 +50,7 @@ pub(crate) async fn force_delete<K: Namespaced>(
     delete_with_grace_period(objects, name, Some(uid), Some(0)).await
 }
 
-pub(super) async fn delete_with_grace_period<K: Namespaced>(
+pub(super) async fn delete_with_grace_period<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,
     uid: Option<String>,
@@ -66,7 +66,7 @@ pub(super) async fn delete_with_grace_period<K: Namespaced>(
 
 /// Applies `status` to the object `name`, or returns `None` if the object is gone. The API server ignores the UID here,
 /// so `metadata` must have a `resourceVersion` to avoid writing to a new object with the same name.
-pub(crate) async fn write_status<K: Namespaced>(
+pub(crate) async fn write_status<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,
     metadata: Value,
@@ -88,7 +88,7 @@ pub(crate) async fn write_status<K: Namespaced>(
 
 impl Executor<'_> {
     /// Deletes an object if its UID and `resourceVersion` still match `seen`. The API server checks this atomically.
-    pub(super) async fn delete_if_unchanged<K: Namespaced>(
+    pub(super) async fn delete_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,
         seen: ObservedVersion<'_>,
@@ -107,7 +107,7 @@ impl Executor<'_> {
     }
 
     /// Sends a strategic merge patch. `change` must contain the observed UID and `resourceVersion` as preconditions.
-    pub(super) async fn strategic_patch<K: Namespaced>(
+    pub(super) async fn strategic_patch<K: NamespacedResource>(
         &self,
         name: String,
         change: Value,
@@ -118,7 +118,7 @@ impl Executor<'_> {
     }
 
     /// Sends `change`, which must include the observed `resourceVersion`, as a `how` patch. Returns the new object.
-    pub(super) async fn patch_if_unchanged<K: Namespaced>(
+    pub(super) async fn patch_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,
         how: fn(Value) -> Patch<Value>,
@@ -137,7 +137,7 @@ impl Executor<'_> {
     /// Converts the API server's response to a conditional write: a 404 or 409 defers the step. Also remembers
     /// `version` as outdated if the object has changed or is gone, so that a stale cache cannot repeat the write.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
-    fn handle_write_response<K: Namespaced>(
+    fn handle_write_response<K: NamespacedResource>(
         &self,
         verb: &'static str,
         name: String,
@@ -150,18 +150,22 @@ impl Executor<'_> {
         let is_unchanged = matches!(&answer, Ok(Some(it)) if is_same(it));
         if has_moved || answer.is_ok() && !is_unchanged {
             let object = format!("{} {name}", K::kind(&()));
-            self.memory.record_superseded(self.cluster, object, version);
+            self.memory.record_stale_resource_version(self.cluster, object, version);
         }
         match answer {
             Err(_) if has_moved => Ok(Err(DeferReason::Stale(what))),
-            Err(source) => Err(write_failed(verb, &K::kind(&()), name, source)),
+            Err(source) => Err(new_write_error(verb, &K::kind(&()), name, source)),
             Ok(object) => Ok(Ok(object)),
         }
     }
 
     /// Whether this `resourceVersion` of the object is known to be outdated, which means that the cache is stale.
-    pub(super) fn is_version_stale<K: Namespaced>(&self, name: &str, version: &str) -> bool {
+    pub(super) fn is_version_stale<K: NamespacedResource>(
+        &self,
+        name: &str,
+        version: &str,
+    ) -> bool {
         let object = format!("{} {name}", K::kind(&()));
-        self.memory.is_superseded(self.cluster, &object, version)
+        self.memory.is_resource_version_stale(self.cluster, &object, version)
     }
 }

@@ -53,7 +53,7 @@ pub(super) async fn add_server_certificates(
         let dialled = backend.etcd.dial_tls(address, CLIENT_PORT, &client);
         // Connection errors are ignored: the member's status line already reports them.
         let _ = timeout(CONNECT_TIMEOUT, dialled).await;
-        (desired.identity.member(*ordinal), client.presented_certificate().cloned())
+        (desired.identity.member_name(*ordinal), client.presented_certificate().cloned())
     }));
     let presented: BTreeMap<String, Option<PresentedCertificate>> =
         presented.await.into_iter().collect();

@@ -22,15 +22,16 @@ use crate::{
         MANAGED_BY_SELECTOR, ReconcileFailed, detect_setup_change, load_desired_state,
         read_current_certificates,
     },
-    k8s::object::Namespaced,
+    k8s::object::NamespacedResource,
     observe::{
-        ConnectionPool, CorruptionVerdict, KubernetesObserver, LatestBackups, Observed, Packed,
-        Packer, Stores, detect_other_operator, observe,
+        CompressedObject, ConnectionPool, CorruptionVerdict, KubernetesObserver,
+        LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, detect_other_operator,
+        observe_etcd_members,
     },
     plan::{LEARNER_TIMEOUT, plan},
     resources::backup::agent_pod::BACKUP_LABEL,
     tls::Certificates,
-    validate::{Desired, LastValidSpec, MemberSetup, cluster_identity, resolve_valid_spec},
+    validate::{CurrentMemberConfig, Desired, LastValidSpec, cluster_identity, resolve_valid_spec},
 };
 
 /// Observes one cluster and returns what the controller would do now.
@@ -42,7 +43,7 @@ pub async fn explain(
 ) -> Result<Explanation, ExplainFailed> {
     let clusters: Api<EtcdCluster> = Api::namespaced(backend.kube.clone(), namespace);
     let cluster = clusters.get_opt(name).await;
-    let cluster = cluster.map_err(failed_to_read(format!("EtcdCluster {namespace}/{name}")))?;
+    let cluster = cluster.map_err(wrap_read_error(format!("EtcdCluster {namespace}/{name}")))?;
     let cluster = cluster.ok_or_else(|| ExplainFailed::NoSuchCluster {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
@@ -56,18 +57,18 @@ pub async fn explain(
     let identity = cluster_identity(&valid.cluster, domain)?;
     let certificates = read_current_certificates(&backend.kube, &identity).await;
     let certificates =
-        certificates.map_err(failed_to_read("the cluster's certificates".to_owned()))?;
+        certificates.map_err(wrap_read_error("the cluster's certificates".to_owned()))?;
     let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
-    let drill = drill.map_err(failed_to_read("the drill's EtcdCluster".to_owned()))?;
+    let drill = drill.map_err(wrap_read_error("the drill's EtcdCluster".to_owned()))?;
     let clusters = store_from_objects(drill);
     let observer = ClusterObserver { backend, stores, clusters, valid, certificates };
-    let setup = MemberSetup::from_status(&observer.valid.cluster, domain);
+    let setup = CurrentMemberConfig::from_status(&observer.valid.cluster, domain);
     let (mut desired, mut observed) = observer.observe_with_setup(&setup).await?;
     if let Some(setup) = detect_setup_change(&setup, &desired, &observed, backend.clock.now()) {
         (desired, observed) = observer.observe_with_setup(&setup).await?;
     }
     let plan = plan(&desired, &observed, backend.clock.now());
-    let mut explanation = Explanation::of(&desired, &observed, &plan);
+    let mut explanation = Explanation::from_plan(&desired, &observed, &plan);
     if let Some(client) = observer.certificates.as_ref().and_then(|it| it.client.as_ref()) {
         add_server_certificates(&mut explanation, backend, client, &desired, &observed).await;
     }
@@ -76,7 +77,7 @@ pub async fn explain(
 
 struct ClusterObserver<'a> {
     backend: &'a Backend,
-    stores: Stores,
+    stores: ObjectCaches,
     clusters: Store<EtcdCluster>,
     valid: LastValidSpec<'a>,
     certificates: Option<Certificates>,
@@ -86,7 +87,7 @@ impl ClusterObserver<'_> {
     /// Returns the desired and observed state, assuming that the members are configured as in `setup`.
     async fn observe_with_setup(
         &self,
-        setup: &MemberSetup,
+        setup: &CurrentMemberConfig,
     ) -> Result<(Desired, Observed), ExplainFailed> {
         let (backend, certificates) = (self.backend, self.certificates.as_ref());
         let loading =
@@ -104,20 +105,20 @@ impl ClusterObserver<'_> {
             is_ours: &|_| false,
         };
         if !desired.deleting {
-            let result = kubernetes.observe_uncached(&mut objects).await;
-            result.map_err(failed_to_read("the objects of the cluster".to_owned()))?;
+            let result = kubernetes.add_uncached_state(&mut objects).await;
+            result.map_err(wrap_read_error("the objects of the cluster".to_owned()))?;
         }
         // Skip the corruption check, which would make every member hash all its keys on each `explain`.
         objects.observed.corruption = CorruptionVerdict::Unclear;
         let client = certificates.and_then(|it| it.client.clone());
         let connections = ConnectionPool::default().with_tls(client, desired.allows_plaintext());
         let (dial, identity) = (backend.etcd.as_ref(), &desired.identity);
-        let observed = observe(identity, objects.observed, dial, &connections).await;
+        let observed = observe_etcd_members(identity, objects.observed, dial, &connections).await;
         Ok((desired, observed))
     }
 }
 
-fn failed_to_read(what: String) -> impl FnOnce(kube::Error) -> ExplainFailed {
+fn wrap_read_error(what: String) -> impl FnOnce(kube::Error) -> ExplainFailed {
     move |source| ExplainFailed::Kubernetes { what, source }
 }
 
@@ -130,8 +131,8 @@ impl From<ReconcileFailed> for ExplainFailed {
     }
 }
 
-async fn load_stores(client: &Client, namespace: &str) -> Result<Stores, ExplainFailed> {
-    Ok(Stores {
+async fn load_stores(client: &Client, namespace: &str) -> Result<ObjectCaches, ExplainFailed> {
+    Ok(ObjectCaches {
         pods: load_store(client, namespace).await?,
         claims: load_store(client, namespace).await?,
         stateful_sets: load_store(client, namespace).await?,
@@ -156,8 +157,8 @@ async fn load_users(client: &Client, namespace: &str) -> Store<EtcdUser> {
 }
 
 /// Lists the namespace's EtcdBackups and backup pods. Failures are treated as empty lists.
-async fn load_backups(client: &Client, namespace: &str) -> LatestBackups {
-    let latest = LatestBackups::default();
+async fn load_backups(client: &Client, namespace: &str) -> LatestBackupTracker {
+    let latest = LatestBackupTracker::default();
     let backups: Api<EtcdBackup> = Api::namespaced(client.clone(), namespace);
     let known = backups.list(&ListParams::default()).await;
     known.iter().flat_map(|list| &list.items).for_each(|backup| latest.record_backup(backup));
@@ -167,14 +168,17 @@ async fn load_backups(client: &Client, namespace: &str) -> LatestBackups {
     latest
 }
 
-async fn load_store<K>(client: &Client, namespace: &str) -> Result<Store<Packed<K>>, ExplainFailed>
+async fn load_store<K>(
+    client: &Client,
+    namespace: &str,
+) -> Result<Store<CompressedObject<K>>, ExplainFailed>
 where
-    K: Namespaced + 'static,
+    K: NamespacedResource + 'static,
 {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     let list = api.list(&ListParams::default().labels(MANAGED_BY_SELECTOR)).await;
-    let list = list.map_err(failed_to_read(format!("{} in {namespace}", K::plural(&()))))?;
-    let packer = Packer::default();
+    let list = list.map_err(wrap_read_error(format!("{} in {namespace}", K::plural(&()))))?;
+    let packer = ObjectCompressor::default();
     Ok(store_from_objects(list.items.iter().map(|it| packer.pack(it))))
 }
 

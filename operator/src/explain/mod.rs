@@ -14,9 +14,9 @@ use serde::Serialize;
 use crate::{
     api::{EtcdClusterStatus, PAUSED_ANNOTATION},
     controller::ReconcileFailed,
-    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},
+    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
     observe::{Membership, Observed},
-    plan::{Gate, Plan, quorum},
+    plan::{Gate, Plan, quorum_size},
     resources::stateful_set::RENDERING_VERSION,
     validate::{Desired, InvalidSpec},
 };
@@ -114,12 +114,12 @@ pub struct WaitReason {
 
 impl Explanation {
     #[must_use]
-    pub fn of(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
+    pub fn from_plan(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
         let identity = &desired.identity;
         let gate = observed.membership.members().map(|members| {
             let gate = Gate::new(observed, members);
             let voters = gate.voter_count();
-            QuorumSummary { voters, healthy: gate.healthy_count(), quorum: quorum(voters) }
+            QuorumSummary { voters, healthy: gate.healthy_count(), quorum: quorum_size(voters) }
         });
         Self {
             cluster: format!("{}/{}", identity.namespace, identity.name),
@@ -171,7 +171,7 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
         .map(|ordinal| {
             let member = known.get(&ordinal).copied();
             MemberSummary {
-                name: identity.member(ordinal),
+                name: identity.member_name(ordinal),
                 id: member.map(|(id, _)| format!("{id:x}")),
                 role: match member {
                     Some((_, true)) => "learner",
@@ -200,8 +200,8 @@ fn summarize_external_member(
         name: desired.identity.external_member_name(member.id, &member.name),
         id: Some(format!("{:x}", member.id)),
         role: if member.learner { "learner" } else { "voter" },
-        says: match observed.report_of(member.id) {
-            Some(report) => describe_report(report),
+        says: match observed.report_by_id(member.id) {
+            Some(report) => describe_status_response(report),
             None => format!("unknown: {}", observed.external_unresponsive_reason(member)),
         },
         healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
@@ -215,11 +215,11 @@ fn describe_member_status(observed: &Observed, ordinal: u32) -> String {
     match observed.reports.get(&ordinal) {
         None => "not queried: its pod has no IP address".to_owned(),
         Some(Err(why)) => format!("unknown: {why}"),
-        Some(Ok(report)) => describe_report(report),
+        Some(Ok(report)) => describe_status_response(report),
     }
 }
 
-fn describe_report(report: &MemberReport) -> String {
+fn describe_status_response(report: &MemberStatusResponse) -> String {
     let leader = match report.leader {
         Some(id) if id == report.member_id => "leads".to_owned(),
         Some(id) => format!("follows {id:x}"),
@@ -319,7 +319,7 @@ fn skipped_check_notes(
 ) -> impl Iterator<Item = &'static str> {
     let is_outdated = observed.pods.values().any(|pod| pod.rendering < RENDERING_VERSION);
     let lacks_certificates = desired.tls.is_some() && desired.accepted.is_none();
-    let is_one_corrupt = observed.all_reports().any(MemberReport::has_any_corrupt_alarm);
+    let is_one_corrupt = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
     let notes = [
         (
             is_one_corrupt,

@@ -67,10 +67,10 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSummary) -> fmt::Resu
     writeln!(f, "    status  {}", member.says)?;
     writeln!(f, "    pod     {}", member.pod)?;
     writeln!(f, "    volume  {}", member.volume)?;
-    member.tls.as_ref().map_or(Ok(()), |tls| write_tls(f, tls))
+    member.tls.as_ref().map_or(Ok(()), |tls| write_tls_summary(f, tls))
 }
 
-fn write_tls(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Result {
+fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Result {
     let shows = match (&tls.signer, tls.not_after) {
         (Some(signer), Some(end)) => format!("a certificate issued by {signer}, valid until {end}"),
         _ => "no certificate".to_owned(),

@@ -26,7 +26,7 @@ impl LeaseGuard {
         Self(Some(end))
     }
 
-    pub(crate) fn check(&self) -> Result<(), NotLeading> {
+    pub(crate) fn ensure_lease_held(&self) -> Result<(), NotLeading> {
         let holds = self.0.as_ref().is_none_or(|until| Instant::now() < *until.borrow());
         holds.then_some(()).ok_or(NotLeading)
     }
@@ -41,7 +41,7 @@ impl LeaseGuard {
             let (guard, inner) = (guard.clone(), inner.clone());
             async move {
                 if request.method() != Method::GET {
-                    guard.check().map_err(|why| kube::Error::Service(why.into()))?;
+                    guard.ensure_lease_held().map_err(|why| kube::Error::Service(why.into()))?;
                 }
                 inner.send(request).await
             }

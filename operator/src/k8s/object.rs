@@ -6,7 +6,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use serde::{Serialize, de::DeserializeOwned};
 
-pub(crate) trait Namespaced:
+pub(crate) trait NamespacedResource:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()>
     + Serialize
     + DeserializeOwned
@@ -15,7 +15,7 @@ pub(crate) trait Namespaced:
 {
 }
 
-impl<K> Namespaced for K where
+impl<K> NamespacedResource for K where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
         + Serialize
         + DeserializeOwned

@@ -3,6 +3,7 @@
 //! Values are exact integers in thousandths of a unit. Source: `Quantity` in Kubernetes'
 //! `apimachinery/pkg/api/resource`.
 
+pub use crate::compat::k8s_quantity::*;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 /// The multiplier of each quantity suffix, in thousandths.
@@ -64,7 +65,7 @@ pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
 
 /// Normalizes common spellings such as `8 GiB` and `8gi` to Kubernetes' quantity syntax.
 #[must_use]
-pub fn normalize(text: &str) -> String {
+pub fn normalize_spelling(text: &str) -> String {
     let text: String = text.split_whitespace().collect();
     let short = text.strip_suffix(['B', 'b']).unwrap_or(&text);
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().find(|unit| {
@@ -90,7 +91,7 @@ pub fn round_up_to_units(quantity: Quantity) -> Quantity {
 
 /// Parses a quantity into whole units, such as bytes, rounded down.
 #[must_use]
-pub fn to_units(quantity: &Quantity) -> Option<i128> {
+pub fn to_whole_units(quantity: &Quantity) -> Option<i128> {
     to_thousandths(quantity).map(|amount| amount / 1000)
 }
 
@@ -101,12 +102,12 @@ pub fn is_less(one: &Quantity, other: &Quantity) -> bool {
 }
 
 #[must_use]
-pub fn smaller<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
+pub fn min_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { one } else { other }
 }
 
 #[must_use]
-pub fn larger<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
+pub fn max_quantity<'a>(one: &'a Quantity, other: &'a Quantity) -> &'a Quantity {
     if is_less(one, other) { other } else { one }
 }
 
@@ -157,7 +158,7 @@ mod tests {
             ("8B", "8B"),
             ("much", "much"),
         ] {
-            assert_eq!(normalize(written), amount);
+            assert_eq!(normalize_spelling(written), amount);
         }
     }
 

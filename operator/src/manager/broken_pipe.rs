@@ -7,7 +7,7 @@ const SIGPIPE_EXIT_CODE: i32 = 128 + 13;
 ///
 /// Rust ignores SIGPIPE, and restoring its default action would also end the process when a peer closes a socket. The
 /// closed pipe is recognized by the panic's message, because the standard library reports it in no other way.
-pub fn exit_quietly() {
+pub fn exit_on_broken_pipe() {
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>();

@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use crate::{
     api,
     api::EtcdCluster,
-    error::error_chain,
+    error::error_chain_to_string,
     metrics::{CrdProblem, Metrics},
     resources::FIELD_MANAGER,
 };
@@ -25,7 +25,7 @@ use crate::{
 const CRD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InstallOutcome {
+pub enum CrdInstallOutcome {
     /// The CRD was missing or outdated, and has been installed.
     Now,
     /// The installed CRD is from this release or a later one.
@@ -48,11 +48,11 @@ enum CrdState {
 ///
 /// # Errors
 /// Fails if an API request fails for a reason other than missing permissions.
-pub async fn install_crds(kube: &Client) -> Result<InstallOutcome, kube::Error> {
-    let mut all = InstallOutcome::Already;
+pub async fn install_crds(kube: &Client) -> Result<CrdInstallOutcome, kube::Error> {
+    let mut all = CrdInstallOutcome::Already;
     for desired in api::crds() {
         match install_crd(kube, desired).await? {
-            InstallOutcome::Already => {}
+            CrdInstallOutcome::Already => {}
             other => all = other,
         }
     }
@@ -92,7 +92,7 @@ impl CrdMonitor {
             let found = match read_crd_state(kube, name).await {
                 Ok(found) => found,
                 Err(error) => {
-                    let why = error_chain(&error);
+                    let why = error_chain_to_string(&error);
                     unknown =
                         Some(format!("failed to read the CustomResourceDefinition {name}: {why}"));
                     continue;
@@ -130,18 +130,20 @@ impl CrdMonitor {
         let desired = api::crds().into_iter().find(|crd| crd.name_any() == name);
         let done = match desired.filter(|_| self.may_install) {
             Some(desired) => install_crd(kube, desired).await,
-            None => Ok(InstallOutcome::NotAllowed),
+            None => Ok(CrdInstallOutcome::NotAllowed),
         };
         let why = match done {
-            Ok(InstallOutcome::Already) => return None,
-            Ok(InstallOutcome::Now) => {
+            Ok(CrdInstallOutcome::Already) => return None,
+            Ok(CrdInstallOutcome::Now) => {
                 info!("{problem}; installed this release's CRD");
                 return None;
             }
-            Ok(InstallOutcome::NotAllowed) => format!(
+            Ok(CrdInstallOutcome::NotAllowed) => format!(
                 "{problem}; an administrator has to install this release's CRD: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
             ),
-            Err(error) => format!("{problem}; failed to install the CRD: {}", error_chain(&error)),
+            Err(error) => {
+                format!("{problem}; failed to install the CRD: {}", error_chain_to_string(&error))
+            }
         };
         Some(CrdProblem { why, is_missing: found == CrdState::Missing })
     }
@@ -153,13 +155,15 @@ async fn read_crd_state(kube: &Client, name: &str) -> Result<CrdState, kube::Err
         Ok(None) => Ok(CrdState::Missing),
         Ok(Some(live)) if crd_revision(&live) < api::CRD_REVISION => Ok(CrdState::Older),
         Ok(Some(_)) => Ok(CrdState::Current),
-        Err(kube::Error::Api(answer)) if answer.code == 403 => discover_crd(kube, name).await,
+        Err(kube::Error::Api(answer)) if answer.code == 403 => {
+            crd_state_from_discovery(kube, name).await
+        }
         Err(error) => Err(error),
     }
 }
 
 /// Checks through API discovery whether a CRD exists. Unlike reading the CRD, discovery needs no permissions.
-async fn discover_crd(kube: &Client, name: &str) -> Result<CrdState, kube::Error> {
+async fn crd_state_from_discovery(kube: &Client, name: &str) -> Result<CrdState, kube::Error> {
     let version = EtcdCluster::api_version(&());
     let resources = match kube.list_api_group_resources(&version).await {
         Ok(list) => list.resources,
@@ -174,7 +178,7 @@ async fn discover_crd(kube: &Client, name: &str) -> Result<CrdState, kube::Error
 async fn install_crd(
     kube: &Client,
     desired: CustomResourceDefinition,
-) -> Result<InstallOutcome, kube::Error> {
+) -> Result<CrdInstallOutcome, kube::Error> {
     let name = desired.name_any();
     let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
     let live = match crds.get_opt(&name).await {
@@ -182,18 +186,18 @@ async fn install_crd(
         Err(error) => return tolerate_forbidden(error),
     };
     if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&desired)) {
-        return Ok(InstallOutcome::Already);
+        return Ok(CrdInstallOutcome::Already);
     }
     let params = PatchParams::apply(FIELD_MANAGER).force();
     match crds.patch(&name, &params, &Patch::Apply(&desired)).await {
-        Ok(_) => Ok(InstallOutcome::Now),
+        Ok(_) => Ok(CrdInstallOutcome::Now),
         Err(error) => tolerate_forbidden(error),
     }
 }
 
-fn tolerate_forbidden(error: kube::Error) -> Result<InstallOutcome, kube::Error> {
+fn tolerate_forbidden(error: kube::Error) -> Result<CrdInstallOutcome, kube::Error> {
     match error {
-        kube::Error::Api(answer) if answer.code == 403 => Ok(InstallOutcome::NotAllowed),
+        kube::Error::Api(answer) if answer.code == 403 => Ok(CrdInstallOutcome::NotAllowed),
         other => Err(other),
     }
 }
@@ -236,7 +240,7 @@ mod tests {
                 json!({api::CRD_REVISION_ANNOTATION: revision.unwrap_or(0).to_string()});
             let reason = if code == StatusCode::NOT_FOUND { "NotFound" } else { "Forbidden" };
             let object = if code == StatusCode::OK {
-                let mut crd = json!(api::crd());
+                let mut crd = json!(api::cluster_crd());
                 crd["metadata"] = json!({"name": name, "annotations": annotations});
                 crd
             } else {
@@ -263,7 +267,7 @@ mod tests {
             *live.lock().expect("the lock is not poisoned") = revision;
             monitor.check_crds(&kube, &metrics).await;
             assert_eq!(metrics.crd_problem().map(|it| it.is_missing), missing, "{revision:?}");
-            let series = metrics.text().expect("text");
+            let series = metrics.encode_text().expect("text");
             let line =
                 format!("etcd_operator_crd_up_to_date{{crd=\"etcdusers.etcd.etcd.io\"}} {metric}");
             assert!(series.contains(&line), "{series}");

@@ -11,7 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns free heap memory to the operating system every minute.
-pub async fn trim_periodically() {
+pub async fn trim_heap_periodically() {
     let mut minutes = interval(TRIM_INTERVAL);
     minutes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -15,7 +15,7 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use crate::metrics::{CONTENT_TYPE, Metrics, OperatorState};
+use crate::metrics::{Metrics, OperatorState, PROMETHEUS_CONTENT_TYPE};
 
 /// Maximum concurrent connections; enough for a few scrapers and the kubelet.
 const MAX_CONNECTIONS: usize = 32;
@@ -79,7 +79,7 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
     match path {
         "/healthz" => (StatusCode::OK, TEXT_CONTENT_TYPE, "ok\n".to_owned()),
         "/readyz" => {
-            let (state, problem) = (metrics.standing(), metrics.crd_problem());
+            let (state, problem) = (metrics.operator_state(), metrics.crd_problem());
             let has_crds = problem.as_ref().is_none_or(|it| !it.is_missing);
             let code = if state.is_ready() && has_crds {
                 StatusCode::OK
@@ -89,8 +89,8 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
             let problem = problem.map(|it| format!("{}\n", it.why)).unwrap_or_default();
             (code, TEXT_CONTENT_TYPE, format!("{}\n{problem}", readiness_message(&state)))
         }
-        "/metrics" => match metrics.text() {
-            Ok(text) => (StatusCode::OK, CONTENT_TYPE, text),
+        "/metrics" => match metrics.encode_text() {
+            Ok(text) => (StatusCode::OK, PROMETHEUS_CONTENT_TYPE, text),
             Err(error) => (
                 StatusCode::INTERNAL_SERVER_ERROR,
                 TEXT_CONTENT_TYPE,

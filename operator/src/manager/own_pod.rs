@@ -7,16 +7,16 @@ use kube::{Api, Client};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::error::error_chain;
+use crate::error::error_chain_to_string;
 
 /// Name of the operator's container in all manifests. Injected sidecars may come before it.
 const OPERATOR_CONTAINER: &str = "operator";
 
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+const OWN_POD_LOOKUP_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the image of the operator's container, retrying on transient errors. `None` if the pod does not exist or
 /// access is forbidden.
-pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<String> {
+pub async fn fetch_operator_image(kube: &Client, namespace: &str, pod: &str) -> Option<String> {
     let pods: Api<Pod> = Api::namespaced(kube.clone(), namespace);
     let mut has_warned = false;
     loop {
@@ -26,7 +26,7 @@ pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<Stri
         };
         let is_permanent =
             matches!(&failure, kube::Error::Api(it) if [403, 404].contains(&it.code));
-        let why = error_chain(&failure);
+        let why = error_chain_to_string(&failure);
         if is_permanent {
             warn!(
                 why,
@@ -38,7 +38,7 @@ pub async fn own_image(kube: &Client, namespace: &str, pod: &str) -> Option<Stri
             warn!(why, "failed to determine the operator's own image, retrying");
         }
         has_warned = true;
-        sleep(RETRY_DELAY).await;
+        sleep(OWN_POD_LOOKUP_RETRY_DELAY).await;
     }
 }
 
@@ -79,7 +79,7 @@ mod tests {
             async move { Ok::<_, Infallible>(answer) }
         });
         let kube = Client::new(server, "n");
-        let image = own_image(&kube, "n", "p").await;
+        let image = fetch_operator_image(&kube, "n", "p").await;
         assert_eq!(image.as_deref(), Some("etcd-operator:1"));
     }
 }

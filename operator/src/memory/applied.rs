@@ -46,14 +46,14 @@ impl RecentWrites {
         self.objects.retain(|_, it| it.at.elapsed() < RECENT_WRITE_TTL);
         // These expire too, because the API server can report a spurious conflict.
         self.superseded.retain(|_, (_, at)| at.elapsed() < RECENT_WRITE_TTL);
-        free_if_empty(&mut self.objects);
-        free_if_empty(&mut self.superseded);
+        free_map_if_empty(&mut self.objects);
+        free_map_if_empty(&mut self.superseded);
     }
 }
 
 /// Frees the memory of an empty map. An emptied `BTreeMap` keeps a node with room for eleven entries, which is wasteful
 /// because the maps in `RecentWrites` are almost always empty.
-fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
+fn free_map_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
     }
@@ -64,14 +64,14 @@ impl ReconcileMemory {
     /// `part` is the pod spec or the port list of `object`, which has the form `KIND NAME`.
     #[must_use]
     pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             state.applied.webhook_additions.get(object) == Some(&content_hash(part))
         })
     }
 
     /// Records that a mutating webhook re-added fields that the operator removed from `part`, a pod spec or port list.
     pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, part: &Value) {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             state.applied.webhook_additions.insert(object, content_hash(part))
         });
     }
@@ -85,7 +85,7 @@ impl ReconcileMemory {
         desired: &Value,
         seen: Option<&str>,
     ) -> bool {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let applied = state.applied.objects.get(object);
             applied
                 .is_some_and(|it| it.seen.as_deref() == seen && it.content == content_hash(desired))
@@ -95,7 +95,7 @@ impl ReconcileMemory {
     /// Whether `object` (`KIND NAME`) was recently applied, with any content.
     #[must_use]
     pub fn was_recently_applied(&self, cluster: &EtcdCluster, object: &str) -> bool {
-        self.with_cluster(cluster, |state| state.applied.objects.contains_key(object))
+        self.with_cluster_memory(cluster, |state| state.applied.objects.contains_key(object))
     }
 
     /// Records that `desired` was applied to `object` while the cache showed the `resourceVersion` `seen`.
@@ -107,32 +107,44 @@ impl ReconcileMemory {
         seen: Option<String>,
     ) {
         let applied = AppliedObject { content: content_hash(desired), seen, at: Instant::now() };
-        self.with_cluster(cluster, |state| state.applied.objects.insert(object, applied));
+        self.with_cluster_memory(cluster, |state| state.applied.objects.insert(object, applied));
     }
 
     /// Whether `version` is known to be a stale `resourceVersion` of `object`, which has the form `KIND NAME`.
     #[must_use]
-    pub fn is_superseded(&self, cluster: &EtcdCluster, object: &str, version: &str) -> bool {
-        self.with_cluster(cluster, |state| {
+    pub fn is_resource_version_stale(
+        &self,
+        cluster: &EtcdCluster,
+        object: &str,
+        version: &str,
+    ) -> bool {
+        self.with_cluster_memory(cluster, |state| {
             state.applied.superseded.get(object).is_some_and(|(old, _)| old == version)
         })
     }
 
     /// Records that the API server has a newer `resourceVersion` of `object` than `version`.
-    pub fn record_superseded(&self, cluster: &EtcdCluster, object: String, version: &str) {
+    pub fn record_stale_resource_version(
+        &self,
+        cluster: &EtcdCluster,
+        object: String,
+        version: &str,
+    ) {
         let superseded = (version.to_owned(), Instant::now());
-        self.with_cluster(cluster, |state| state.applied.superseded.insert(object, superseded));
+        self.with_cluster_memory(cluster, |state| {
+            state.applied.superseded.insert(object, superseded)
+        });
     }
 
     /// Whether the live objects are already known to match the spec. `fingerprint` hashes the inputs of the comparison.
     #[must_use]
-    pub fn is_known_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
-        self.with_cluster(cluster, |state| state.applied.unchanged == Some(fingerprint))
+    pub fn are_objects_known_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+        self.with_cluster_memory(cluster, |state| state.applied.unchanged == Some(fingerprint))
     }
 
     /// Records that the live objects match the spec. `fingerprint` is a hash of the inputs of that comparison.
-    pub fn record_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
-        self.with_cluster(cluster, |state| state.applied.unchanged = Some(fingerprint));
+    pub fn record_objects_in_sync(&self, cluster: &EtcdCluster, fingerprint: u64) {
+        self.with_cluster_memory(cluster, |state| state.applied.unchanged = Some(fingerprint));
     }
 }
 
@@ -162,12 +174,12 @@ mod tests {
         assert!(!is_applied(&one, None), "the object was deleted externally");
         assert!(!memory.is_already_applied(&demo, "Service else", &one, Some("7")));
         assert!(memory.was_recently_applied(&demo, "Service demo"));
-        memory.record_superseded(&demo, "Pod demo-0".to_owned(), "7");
-        assert!(memory.is_superseded(&demo, "Pod demo-0", "7"));
-        assert!(!memory.is_superseded(&demo, "Pod demo-0", "8"));
+        memory.record_stale_resource_version(&demo, "Pod demo-0".to_owned(), "7");
+        assert!(memory.is_resource_version_stale(&demo, "Pod demo-0", "7"));
+        assert!(!memory.is_resource_version_stale(&demo, "Pod demo-0", "8"));
         tokio::time::advance(RECENT_WRITE_TTL).await;
         assert!(!is_applied(&one, Some("7")));
         assert!(!memory.was_recently_applied(&demo, "Service demo"));
-        assert!(!memory.is_superseded(&demo, "Pod demo-0", "7"));
+        assert!(!memory.is_resource_version_stale(&demo, "Pod demo-0", "7"));
     }
 }

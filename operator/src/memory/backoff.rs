@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-const MIN_DELAY: Duration = Duration::from_millis(100);
+const MIN_REQUEUE_DELAY: Duration = Duration::from_millis(100);
 /// The requeue delay is the time waited so far, divided by this number. So each delay is 5 % longer than the last, and
 /// the operator notices the end of a wait at most 5 % late.
 const BACKOFF_DIVISOR: u32 = 20;
@@ -32,19 +32,19 @@ impl ReconcileMemory {
     ) -> Duration {
         let what = format!("{what} {}", cluster.metadata.generation.unwrap_or_default());
         let now = Instant::now();
-        let waited = self.with_cluster(cluster, |state| {
+        let waited = self.with_cluster_memory(cluster, |state| {
             let known = state.wait.take().filter(|wait| wait.what == what);
             let wait = state.wait.insert(known.unwrap_or(BackoffState { what, since: now }));
             now.duration_since(wait.since)
         });
-        let pause = (waited / BACKOFF_DIVISOR).max(MIN_DELAY);
+        let pause = (waited / BACKOFF_DIVISOR).max(MIN_REQUEUE_DELAY);
         // Add jitter, so that clusters waiting on the same outage do not all retry at once.
         pause.mul_f64(0.9 + 0.2 * fastrand::f64()).min(longest)
     }
 
     /// Resets the cluster's backoff when it is no longer waiting.
     pub fn reset_backoff(&self, cluster: &EtcdCluster) {
-        self.with_cluster(cluster, |state| state.wait = None);
+        self.with_cluster_memory(cluster, |state| state.wait = None);
     }
 }
 
@@ -69,10 +69,10 @@ mod tests {
         assert!(pause > Duration::from_secs(7) && pause <= MAX_DELAY, "{pause:?}");
         assert!((400..700).contains(&reconciles), "{reconciles} reconciles in an hour");
         let delay = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
-        assert!(delay < MIN_DELAY * 2, "{delay:?}");
+        assert!(delay < MIN_REQUEUE_DELAY * 2, "{delay:?}");
         tokio::time::sleep(Duration::from_secs(60)).await;
         memory.reset_backoff(&demo);
         let delay = memory.next_backoff_delay(&demo, "a learner".to_owned(), MAX_DELAY);
-        assert!(delay < MIN_DELAY * 2, "{delay:?}");
+        assert!(delay < MIN_REQUEUE_DELAY * 2, "{delay:?}");
     }
 }

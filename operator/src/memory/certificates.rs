@@ -12,7 +12,7 @@ use crate::{api::EtcdCluster, tls::Certificates};
 /// watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reads of the certificate Secrets. A new certificate from the user is noticed within this time.
-const IDLE_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
+const STABLE_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 const ROTATION_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Recheck interval while a new cluster is waiting for a certificate to be signed, which is usually quick.
 const SIGNING_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,7 +35,7 @@ impl ReconcileMemory {
         cluster: &EtcdCluster,
         fingerprint: u64,
     ) -> Option<Certificates> {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let cached = state.certificates.as_ref()?;
             let is_good = cached.fingerprint == fingerprint && Instant::now() < cached.until;
             is_good.then(|| cached.certificates.clone())
@@ -45,7 +45,7 @@ impl ReconcileMemory {
     /// Whether it is time to check that the certificate Secrets still exist. A `true` result resets the timer.
     #[must_use]
     pub fn is_secret_check_due(&self, cluster: &EtcdCluster) -> bool {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let now = Instant::now();
             let cached = state.certificates.as_mut();
             let cached = cached.filter(|it| now.duration_since(it.seen) >= SECRET_CHECK_INTERVAL);
@@ -65,7 +65,7 @@ impl ReconcileMemory {
     ) {
         let settled = settled && !validity.is_zero();
         let time = match (settled, certificates.is_awaited) {
-            (true, _) => IDLE_RECHECK_INTERVAL,
+            (true, _) => STABLE_CERTS_RECHECK_INTERVAL,
             (false, false) => ROTATION_RECHECK_INTERVAL,
             (false, true) => SIGNING_POLL_INTERVAL,
         };
@@ -77,6 +77,6 @@ impl ReconcileMemory {
             seen: now,
             certificates: certificates.clone(),
         };
-        self.with_cluster(cluster, |state| state.certificates = Some(cached));
+        self.with_cluster_memory(cluster, |state| state.certificates = Some(cached));
     }
 }

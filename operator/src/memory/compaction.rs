@@ -25,12 +25,12 @@ pub(super) struct CompactionTracker {
 impl ReconcileMemory {
     /// Records each database's in-use size and returns whether any has shrunk recently.
     #[must_use]
-    pub fn is_compacting(
+    pub fn track_and_detect_compaction(
         &self,
         cluster: &EtcdCluster,
         databases: &BTreeMap<u32, DatabaseStatus>,
     ) -> bool {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let state = &mut state.compaction;
             let shrank = |(ordinal, database): (&u32, &DatabaseStatus)| {
                 let before = state.in_use.insert(*ordinal, database.in_use);
@@ -56,7 +56,7 @@ mod tests {
         let (memory, demo) = demo_memory();
         let is_compacting = |sizes: [i64; 2]| {
             let database = |in_use| DatabaseStatus { in_use, ..DatabaseStatus::default() };
-            memory.is_compacting(&demo, &(0..).zip(sizes.map(database)).collect())
+            memory.track_and_detect_compaction(&demo, &(0..).zip(sizes.map(database)).collect())
         };
         assert!(is_compacting([900, 900]), "a compaction is assumed at first");
         tokio::time::advance(DB_SIZE_STABLE_PERIOD).await;

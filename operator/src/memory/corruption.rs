@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-const VERDICT_TTL: Duration = Duration::from_secs(300);
+const CORRUPTION_VERDICT_TTL: Duration = Duration::from_secs(300);
 
 /// The result of comparing the members' data hashes after a CORRUPT alarm.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl CorruptionVerdict {
     }
 }
 
-pub(super) struct CachedVerdict {
+pub(super) struct CachedCorruptionVerdict {
     corruption: CorruptionVerdict,
     since: Instant,
 }
@@ -42,9 +42,9 @@ impl ReconcileMemory {
     /// Returns the cached comparison result, or `NotAsked` if there is none or it has expired.
     #[must_use]
     pub fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let cached = state.corruption.as_ref();
-            let cached = cached.filter(|it| it.since.elapsed() < VERDICT_TTL);
+            let cached = cached.filter(|it| it.since.elapsed() < CORRUPTION_VERDICT_TTL);
             cached.map_or(CorruptionVerdict::NotAsked, |it| it.corruption.clone())
         })
     }
@@ -52,14 +52,14 @@ impl ReconcileMemory {
     /// Caches the result of comparing the members' data. A result that shows no corruption (`NotAsked` or `Nobody`)
     /// clears the cache instead, so that the next alarm is checked again.
     pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
-        self.with_cluster(cluster, |state| match corruption {
+        self.with_cluster_memory(cluster, |state| match corruption {
             CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,
             _ => {
                 let cached = state.corruption.take();
                 let cached = cached.filter(|it| it.corruption == *corruption);
                 state.corruption = cached.or_else(|| {
                     let (corruption, since) = (corruption.clone(), Instant::now());
-                    Some(Box::new(CachedVerdict { corruption, since }))
+                    Some(Box::new(CachedCorruptionVerdict { corruption, since }))
                 });
             }
         });

@@ -63,7 +63,7 @@ impl ReconcileMemory {
 
     /// Releases the cluster's rollout slot once none of its members is outdated.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
-        self.with_cluster(cluster, |state| state.slot = None);
+        self.with_cluster_memory(cluster, |state| state.slot = None);
     }
 }
 

@@ -58,7 +58,7 @@ struct ClusterMemory {
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUsersCheck>,
     compaction: compaction::CompactionTracker,
-    corruption: Option<Box<corruption::CachedVerdict>>,
+    corruption: Option<Box<corruption::CachedCorruptionVerdict>>,
     rejected: Option<Box<rejected_write::RejectedWrite>>,
 }
 
@@ -84,7 +84,11 @@ impl ReconcileMemory {
         });
     }
 
-    fn with_cluster<T>(&self, cluster: &EtcdCluster, f: impl FnOnce(&mut ClusterMemory) -> T) -> T {
+    fn with_cluster_memory<T>(
+        &self,
+        cluster: &EtcdCluster,
+        f: impl FnOnce(&mut ClusterMemory) -> T,
+    ) -> T {
         let mut clusters = self.lock();
         let state = clusters.entry(cluster_key(cluster)).or_default();
         state.status.prune_expired();

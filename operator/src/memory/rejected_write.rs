@@ -5,13 +5,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
-use crate::api::{EtcdCluster, SpecVersion};
+use crate::api::{DesiredStateVersion, EtcdCluster};
 
 /// Delay before a rejected write is retried, in case the policy that rejected it has changed.
-const RETRY_DELAY: Duration = Duration::from_secs(2);
+const REJECTED_WRITE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) struct RejectedWrite {
-    spec: SpecVersion,
+    spec: DesiredStateVersion,
     /// The attempted operation and the API server's message.
     write: (String, String),
     at: Instant,
@@ -20,20 +20,23 @@ pub(super) struct RejectedWrite {
 impl ReconcileMemory {
     /// Returns the operation and message of a write that was recently rejected for this version of the spec.
     #[must_use]
-    pub fn recent_rejection(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
-        self.with_cluster(cluster, |state| {
+    pub fn recently_rejected_write(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
+        self.with_cluster_memory(cluster, |state| {
             let known = state.rejected.as_ref()?;
-            let counts = known.spec == SpecVersion::from_cluster(cluster)
-                && known.at.elapsed() < RETRY_DELAY;
+            let counts = known.spec == DesiredStateVersion::from_cluster(cluster)
+                && known.at.elapsed() < REJECTED_WRITE_RETRY_DELAY;
             counts.then(|| known.write.clone())
         })
     }
 
     /// Records a rejected write as its operation and the API server's message.
-    pub fn record_rejection(&self, cluster: &EtcdCluster, write: (String, String)) {
-        let rejected =
-            RejectedWrite { spec: SpecVersion::from_cluster(cluster), write, at: Instant::now() };
-        self.with_cluster(cluster, |state| state.rejected = Some(Box::new(rejected)));
+    pub fn record_rejected_write(&self, cluster: &EtcdCluster, write: (String, String)) {
+        let rejected = RejectedWrite {
+            spec: DesiredStateVersion::from_cluster(cluster),
+            write,
+            at: Instant::now(),
+        };
+        self.with_cluster_memory(cluster, |state| state.rejected = Some(Box::new(rejected)));
     }
 }
 
@@ -46,13 +49,13 @@ mod tests {
     async fn rejected_write_is_retried_after_a_delay_or_spec_change() {
         let (memory, demo) = demo_memory();
         let write = ("patch c".to_owned(), "small".to_owned());
-        assert_eq!(memory.recent_rejection(&demo), None);
-        memory.record_rejection(&demo, write.clone());
-        assert_eq!(memory.recent_rejection(&demo), Some(write));
+        assert_eq!(memory.recently_rejected_write(&demo), None);
+        memory.record_rejected_write(&demo, write.clone());
+        assert_eq!(memory.recently_rejected_write(&demo), Some(write));
         let mut edited = demo.clone();
         edited.metadata.generation = Some(2);
-        assert_eq!(memory.recent_rejection(&edited), None);
-        tokio::time::advance(RETRY_DELAY).await;
-        assert_eq!(memory.recent_rejection(&demo), None);
+        assert_eq!(memory.recently_rejected_write(&edited), None);
+        tokio::time::advance(REJECTED_WRITE_RETRY_DELAY).await;
+        assert_eq!(memory.recently_rejected_write(&demo), None);
     }
 }

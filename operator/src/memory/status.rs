@@ -1,7 +1,7 @@
 //! Remembers versions of an EtcdCluster's status that are newer than the one in the cache.
 //!
 //! Invariants: a reconcile starts from the last written status until the cache shows a new `resourceVersion`. A
-//! response from the API server is trusted for [`RESPONSE_TTL`], because even a healthy watch can lag that much.
+//! response from the API server is trusted for [`CLUSTER_RESPONSE_TTL`], because even a healthy watch can lag that much.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use kube::ResourceExt;
 use tokio::time::Instant;
 
 use super::ReconcileMemory;
-use crate::api::{EtcdCluster, EtcdClusterStatus, SpecVersion};
+use crate::api::{DesiredStateVersion, EtcdCluster, EtcdClusterStatus};
 
-const RESPONSE_TTL: Duration = Duration::from_secs(1);
+const CLUSTER_RESPONSE_TTL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct StatusMemory {
@@ -19,7 +19,7 @@ pub(super) struct StatusMemory {
     written_at: Option<Instant>,
     /// Whether the status in `written` was written by a task other than the running reconcile.
     is_concurrent: bool,
-    response: Option<RecentResponse>,
+    response: Option<RecentClusterResponse>,
 }
 
 struct WrittenStatus {
@@ -28,8 +28,8 @@ struct WrittenStatus {
     status: EtcdClusterStatus,
 }
 
-struct RecentResponse {
-    spec: SpecVersion,
+struct RecentClusterResponse {
+    spec: DesiredStateVersion,
     version: Option<String>,
     status: EtcdClusterStatus,
     at: Instant,
@@ -37,7 +37,7 @@ struct RecentResponse {
 
 impl StatusMemory {
     pub(super) fn prune_expired(&mut self) {
-        self.response.take_if(|response| response.at.elapsed() >= RESPONSE_TTL);
+        self.response.take_if(|response| response.at.elapsed() >= CLUSTER_RESPONSE_TTL);
     }
 }
 
@@ -45,8 +45,8 @@ impl ReconcileMemory {
     /// Returns the status at the start of a reconcile. This is the status of the cached `cluster`, unless the operator
     /// has written a newer status that the cache does not show yet.
     #[must_use]
-    pub fn starting_status(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
-        self.with_cluster(cluster, |state| {
+    pub fn status_at_reconcile_start(&self, cluster: &EtcdCluster) -> EtcdClusterStatus {
+        self.with_cluster_memory(cluster, |state| {
             state.status.is_concurrent = false;
             let written = &mut state.status.written;
             written.take_if(|it| it.seen != cluster.resource_version());
@@ -58,7 +58,7 @@ impl ReconcileMemory {
     /// Records that `status` was written while the cache showed the `resourceVersion` of `cluster`.
     pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             state.status.written = Some(WrittenStatus { seen, status });
             state.status.written_at = Some(Instant::now());
         });
@@ -67,13 +67,13 @@ impl ReconcileMemory {
     /// Records a status that a background task wrote, so that a reconcile running at the same time can adopt it.
     pub fn record_concurrent_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         self.record_status_write(cluster, status);
-        self.with_cluster(cluster, |state| state.status.is_concurrent = true);
+        self.with_cluster_memory(cluster, |state| state.status.is_concurrent = true);
     }
 
     /// Returns the status that a background task wrote during the current reconcile, if any. Later calls return `None`.
     #[must_use]
     pub fn take_concurrent_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let is_concurrent = std::mem::take(&mut state.status.is_concurrent);
             let written = state.status.written.as_ref().filter(|_| is_concurrent);
             written.map(|it| it.status.clone())
@@ -82,45 +82,46 @@ impl ReconcileMemory {
 
     #[must_use]
     pub fn time_since_status_write(&self, cluster: &EtcdCluster) -> Option<Duration> {
-        self.with_cluster(cluster, |state| Some(state.status.written_at?.elapsed()))
+        self.with_cluster_memory(cluster, |state| Some(state.status.written_at?.elapsed()))
     }
 
     /// Records an EtcdCluster that the API server just returned.
     pub fn record_live_cluster(&self, cluster: &EtcdCluster) {
-        let response = RecentResponse {
-            spec: SpecVersion::from_cluster(cluster),
+        let response = RecentClusterResponse {
+            spec: DesiredStateVersion::from_cluster(cluster),
             version: cluster.resource_version(),
             status: cluster.status.clone().unwrap_or_default(),
             at: Instant::now(),
         };
-        self.with_cluster(cluster, |state| state.status.response = Some(response));
+        self.with_cluster_memory(cluster, |state| state.status.response = Some(response));
     }
 
-    /// Returns the cluster's status from the last API server response, unless that is older than `RESPONSE_TTL`.
+    /// Returns the cluster's status from the last API server response, unless that is older than `CLUSTER_RESPONSE_TTL`.
     #[must_use]
     pub fn recent_live_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.with_recent_response(cluster, |response| response.status.clone())
+        self.read_recent_cluster_response(cluster, |response| response.status.clone())
     }
 
-    /// Returns the `resourceVersion` from the last API server response, unless that is older than `RESPONSE_TTL`.
+    /// Returns the `resourceVersion` from the last API server response, unless that is older than `CLUSTER_RESPONSE_TTL`.
     #[must_use]
     pub fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
-        self.with_recent_response(cluster, |response| response.version.clone())?
+        self.read_recent_cluster_response(cluster, |response| response.version.clone())?
     }
 
     /// Whether a recent API server response confirms that the spec of the cached `cluster` is still current.
     #[must_use]
-    pub fn is_spec_confirmed(&self, cluster: &EtcdCluster) -> bool {
-        self.with_recent_response(cluster, |it| it.spec == SpecVersion::from_cluster(cluster))
-            == Some(true)
+    pub fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
+        self.read_recent_cluster_response(cluster, |it| {
+            it.spec == DesiredStateVersion::from_cluster(cluster)
+        }) == Some(true)
     }
 
-    fn with_recent_response<T>(
+    fn read_recent_cluster_response<T>(
         &self,
         cluster: &EtcdCluster,
-        read: impl FnOnce(&RecentResponse) -> T,
+        read: impl FnOnce(&RecentClusterResponse) -> T,
     ) -> Option<T> {
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             let response = state.status.response.as_ref()?;
             (response.spec.uid == cluster.metadata.uid).then(|| read(response))
         })
@@ -138,20 +139,20 @@ mod tests {
         let status = EtcdClusterStatus { ready_replicas: 3, ..EtcdClusterStatus::default() };
         let nothing = EtcdClusterStatus::default();
         memory.record_status_write(&test_cluster("demo", "7"), status.clone());
-        assert_eq!(memory.starting_status(&test_cluster("demo", "7")), status);
-        assert_eq!(memory.starting_status(&test_cluster("demo", "8")), nothing);
-        assert_eq!(memory.starting_status(&test_cluster("demo", "7")), nothing);
+        assert_eq!(memory.status_at_reconcile_start(&test_cluster("demo", "7")), status);
+        assert_eq!(memory.status_at_reconcile_start(&test_cluster("demo", "8")), nothing);
+        assert_eq!(memory.status_at_reconcile_start(&test_cluster("demo", "7")), nothing);
     }
 
     #[tokio::test(start_paused = true)]
     async fn live_response_expires_and_is_tied_to_the_uid() {
         let (memory, demo) = demo_memory();
         memory.record_live_cluster(&demo);
-        assert!(memory.is_spec_confirmed(&demo));
+        assert!(memory.is_cached_spec_current(&demo));
         let mut another = demo.clone();
         another.metadata.uid = Some("another".to_owned());
-        assert!(!memory.is_spec_confirmed(&another));
-        tokio::time::advance(RESPONSE_TTL).await;
-        assert!(!memory.is_spec_confirmed(&demo));
+        assert!(!memory.is_cached_spec_current(&another));
+        tokio::time::advance(CLUSTER_RESPONSE_TTL).await;
+        assert!(!memory.is_cached_spec_current(&demo));
     }
 }

@@ -9,11 +9,11 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
-const SYNCED_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
+const SYNCED_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// Interval between checks of etcd's users if the cluster has no EtcdUsers. The check takes one etcd call, and finds
 /// users left over from before the operator restarted.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
-const SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const USER_SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct LastUsersCheck {
     /// Fingerprint of all inputs of the last check.
@@ -35,8 +35,8 @@ pub enum UserSyncOutcome {
 impl ReconcileMemory {
     /// Whether syncing etcd's users can be skipped: the last sync is recent, and its inputs hashed to `fingerprint`.
     #[must_use]
-    pub fn is_user_sync_current(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
-        self.with_cluster(cluster, |state| {
+    pub fn can_skip_user_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
+        self.with_cluster_memory(cluster, |state| {
             let known = state.users.as_ref().filter(|it| it.fingerprint == fingerprint);
             known.is_some_and(|it| Instant::now() < it.until)
         })
@@ -51,11 +51,11 @@ impl ReconcileMemory {
     ) {
         let time = match outcome {
             UserSyncOutcome::Nobody => NO_USERS_RECHECK_INTERVAL,
-            UserSyncOutcome::Settled => SYNCED_RECHECK_INTERVAL,
-            UserSyncOutcome::Unsettled => SYNC_RETRY_INTERVAL,
+            UserSyncOutcome::Settled => SYNCED_USERS_RECHECK_INTERVAL,
+            UserSyncOutcome::Unsettled => USER_SYNC_RETRY_INTERVAL,
         };
         let until = Instant::now() + time;
-        self.with_cluster(cluster, |state| {
+        self.with_cluster_memory(cluster, |state| {
             state.users = Some(LastUsersCheck { fingerprint, until })
         });
     }

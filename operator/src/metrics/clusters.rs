@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use crate::{
     api::{BACKED_UP, CERTIFICATES_VALID, EtcdCluster, EtcdClusterStatus},
     observe::Observed,
-    plan::{Gate, Plan, quorum},
+    plan::{Gate, Plan, quorum_size},
     validate::Desired,
 };
 
@@ -78,7 +78,7 @@ impl fmt::Debug for ClusterCollector {
 }
 
 impl ClusterCollector {
-    pub(super) fn set_stores(&self, clusters: Vec<Store<EtcdCluster>>) {
+    pub(super) fn set_cluster_caches(&self, clusters: Vec<Store<EtcdCluster>>) {
         self.lock().alive = clusters;
     }
 
@@ -178,7 +178,7 @@ impl ClusterGauges {
 fn quota_used_ratio(desired: &Desired, observed: &Observed) -> Option<f64> {
     let reports = observed.reports.values().flatten();
     let largest = reports.map(|report| report.db_size).max()?;
-    Some(largest as f64 / desired.options.quota_bytes() as f64)
+    Some(largest as f64 / desired.options.effective_quota_bytes() as f64)
 }
 
 fn is_condition_true(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
@@ -206,12 +206,12 @@ fn quorum_margin(
         // Without a quorum read, no member is known to be healthy.
         None => (0, status.members.iter().filter(|it| !it.learner).count()),
     };
-    let needed = i64::try_from(quorum(voters)).ok()?;
+    let needed = i64::try_from(quorum_size(voters)).ok()?;
     (voters > 0).then_some(i64::try_from(healthy).ok()? - needed)
 }
 
 fn learner_lag(desired: &Desired, observed: &Observed) -> BTreeMap<String, u64> {
-    let leader = observed.leader().and_then(|id| observed.report_of(id));
+    let leader = observed.leader().and_then(|id| observed.report_by_id(id));
     let committed = leader.map_or(0, |leader| leader.raft_index);
     let reports = observed.reports.iter();
     reports
@@ -219,7 +219,7 @@ fn learner_lag(desired: &Desired, observed: &Observed) -> BTreeMap<String, u64> 
         .filter(|(_, report)| report.learner)
         .map(|(ordinal, report)| {
             let lag = committed.saturating_sub(report.applied_index);
-            (desired.identity.member(*ordinal), lag)
+            (desired.identity.member_name(*ordinal), lag)
         })
         .collect()
 }

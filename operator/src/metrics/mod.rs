@@ -34,8 +34,8 @@ pub use crate::compat::metrics::*;
 use clusters::ClusterCollector;
 pub use requests::CountRequestsLayer;
 
-/// Content type of the output of [`Metrics::text`].
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Content type of the output of [`Metrics::encode_text`].
+pub const PROMETHEUS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The operator's overall state, as reported by `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -156,14 +156,14 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Encodes all series in the Prometheus text format.
-    pub fn text(&self) -> Result<String, std::fmt::Error> {
+    pub fn encode_text(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
         prometheus_text::encode(&mut text, &self.0.registry)?;
         Ok(text)
     }
 
     #[must_use]
-    pub fn standing(&self) -> OperatorState {
+    pub fn operator_state(&self) -> OperatorState {
         self.lock_state().clone()
     }
 
@@ -191,7 +191,7 @@ impl Metrics {
 
     /// Restricts per-cluster series to the clusters in these caches.
     pub(crate) fn set_cluster_stores(&self, clusters: Vec<Store<EtcdCluster>>) {
-        self.0.clusters.set_stores(clusters);
+        self.0.clusters.set_cluster_caches(clusters);
     }
 
     pub(crate) fn record_reconcile_start(&self, cluster: &EtcdCluster) {

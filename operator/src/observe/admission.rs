@@ -18,7 +18,7 @@ use kube::{
 };
 
 use crate::{
-    cluster::identity::ClusterIdentity, error::permanent_rejection, k8s::object::Namespaced,
+    cluster::identity::ClusterIdentity, error::permanent_rejection, k8s::object::NamespacedResource,
 };
 
 /// Returns the API server's rejection of the pod or PVC that the StatefulSet would create for `ordinal`. `None` if both
@@ -66,7 +66,7 @@ fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Opt
         ..Volume::default()
     });
     let metadata = ObjectMeta {
-        name: Some(identity.member(ordinal)),
+        name: Some(identity.member_name(ordinal)),
         owner_references: Some(vec![owner_reference(set)?]),
         ..template.metadata.unwrap_or_default()
     };
@@ -82,9 +82,10 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
 }
 
 /// Fragments of errors that reject the dry run itself, and so say nothing about the object.
-const INCONCLUSIVE_ERRORS: [&str; 2] = ["cannot create resource", "does not support dry run"];
+const DRY_RUN_UNAVAILABLE_ERRORS: [&str; 2] =
+    ["cannot create resource", "does not support dry run"];
 
-async fn dry_run_rejection<K: Namespaced>(
+async fn dry_run_rejection<K: NamespacedResource>(
     kube: &Client,
     identity: &ClusterIdentity,
     object: &K,
@@ -93,7 +94,8 @@ async fn dry_run_rejection<K: Namespaced>(
     let params = PostParams { dry_run: true, ..PostParams::default() };
     let error = api.create(&params, object).await.err()?;
     let answer = permanent_rejection(&error)?;
-    let is_inconclusive = INCONCLUSIVE_ERRORS.iter().any(|text| answer.message.contains(text));
+    let is_inconclusive =
+        DRY_RUN_UNAVAILABLE_ERRORS.iter().any(|text| answer.message.contains(text));
     (!is_inconclusive).then(|| Box::new(answer.clone()))
 }
 

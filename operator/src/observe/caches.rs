@@ -21,8 +21,8 @@ use kube::{
 use tokio::sync::Notify;
 
 use super::{
-    AgentPod, AgentState, ArchiverView, LatestBackups, LiveObjects, Observed, Packed, PodView,
-    agent_pod_view,
+    AgentPod, AgentState, CompressedObject, LatestBackupTracker, LiveObjects, LogArchiverPodView,
+    Observed, PodView, agent_pod_view,
     retained_claims::{belongs_to_other_cluster, claim_prefix_for_uid},
     seeds::seed_views,
     unowned, views,
@@ -30,7 +30,7 @@ use super::{
 use crate::{
     api::{EtcdCluster, EtcdUser},
     cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
-    k8s::object::Namespaced,
+    k8s::object::NamespacedResource,
     resources::{
         backup::{
             agent_pod::{PEER_URL_ANNOTATION, restore_pod_name},
@@ -42,19 +42,19 @@ use crate::{
 
 /// Caches of everything the operator owns, each fed by one watch.
 #[derive(Clone)]
-pub struct Stores {
-    pub pods: Store<Packed<Pod>>,
-    pub claims: Store<Packed<PersistentVolumeClaim>>,
-    pub stateful_sets: Store<Packed<StatefulSet>>,
-    pub config_maps: Store<Packed<ConfigMap>>,
-    pub services: Store<Packed<Service>>,
-    pub budgets: Store<Packed<PodDisruptionBudget>>,
+pub struct ObjectCaches {
+    pub pods: Store<CompressedObject<Pod>>,
+    pub claims: Store<CompressedObject<PersistentVolumeClaim>>,
+    pub stateful_sets: Store<CompressedObject<StatefulSet>>,
+    pub config_maps: Store<CompressedObject<ConfigMap>>,
+    pub services: Store<CompressedObject<Service>>,
+    pub budgets: Store<CompressedObject<PodDisruptionBudget>>,
     /// Cache of NetworkPolicies. Startup does not wait for it to sync, because an RBAC role from an earlier operator
     /// release does not allow watching NetworkPolicies.
-    pub policies: Store<Packed<NetworkPolicy>>,
+    pub policies: Store<CompressedObject<NetworkPolicy>>,
     /// EtcdUsers. Startup does not wait for this cache; users are unknown until it has synced.
     pub users: Store<EtcdUser>,
-    pub latest_backups: LatestBackups,
+    pub latest_backups: LatestBackupTracker,
     /// Notified whenever a cache changes.
     pub changed: Arc<Notify>,
 }
@@ -72,10 +72,10 @@ pub struct ClusterObjects {
 #[error("the watches have ended")]
 pub struct CachesClosed;
 
-/// The future returned by [`Stores::wait_until_synced`]. It fails when the operator is shutting down.
+/// The future returned by [`ObjectCaches::wait_until_synced`]. It fails when the operator is shutting down.
 pub type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
 
-impl Stores {
+impl ObjectCaches {
     /// Returns a future that completes once the required caches have synced. Call this once and give each waiter a
     /// clone of the future, because kube wakes only the last task that waits on a store.
     pub fn wait_until_synced(&self) -> CachesSynced {
@@ -106,7 +106,7 @@ impl Stores {
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
         let live = self.live_objects_with_adoptable_pvcs(identity, given);
         let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
-        let earlier = unowned::earlier_clusters;
+        let earlier = unowned::find_deleted_predecessors;
         let earlier = if is_new { earlier(&self.claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
         let seen = |claims: &BTreeMap<u32, PersistentVolumeClaim>| {
@@ -123,7 +123,9 @@ impl Stores {
                 .filter(|it| !given && start_empty.map(|it| it.trim()) != Some(&it.uid)),
             still_earlier: earlier.collect(),
             pods: self.member_pods(identity),
-            seeds: seed_views(identity, |name| get_shared(&self.pods, name, &identity.namespace)),
+            seeds: seed_views(identity, |name| {
+                get_cached_arc(&self.pods, name, &identity.namespace)
+            }),
             claims: seen(&live.claims),
             left: left.collect(),
             stateful_set: set.map(|set| views::stateful_set_view(set, identity)),
@@ -137,14 +139,14 @@ impl Stores {
     /// Returns the state of the backup or restore pod called `name`, if this cluster owns that pod.
     #[must_use]
     pub fn agent_pod(&self, name: &str, identity: &ClusterIdentity) -> Option<AgentPod> {
-        let pod = get_shared(&self.pods, name, &identity.namespace)?;
+        let pod = get_cached_arc(&self.pods, name, &identity.namespace)?;
         views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))
     }
 
     /// Returns the state of the restore pod. The state is `Failed` if an edit of `spec.tls` has changed the peer URL
     /// since the pod was created: the restored data would contain the old URL, and no member could use it.
-    pub(crate) fn restore_pod(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
-        let pod = get_shared(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
+    pub(crate) fn restore_pod_view(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
+        let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
         let url = pod.annotations().get(PEER_URL_ANNOTATION);
         if url.is_some_and(|url| *url != identity.peer_url(0)) {
@@ -156,14 +158,14 @@ impl Stores {
         Some(view)
     }
 
-    pub(crate) fn archiver_pod(&self, identity: &ClusterIdentity) -> Option<ArchiverView> {
-        let pod = get_shared(&self.pods, &archiver_pod_name(identity), &identity.namespace)?;
-        views::is_owned_by_cluster(&*pod, identity).then(|| ArchiverView::from_pod(&pod))
+    pub(crate) fn archiver_pod(&self, identity: &ClusterIdentity) -> Option<LogArchiverPodView> {
+        let pod = get_cached_arc(&self.pods, &archiver_pod_name(identity), &identity.namespace)?;
+        views::is_owned_by_cluster(&*pod, identity).then(|| LogArchiverPodView::from_pod(&pod))
     }
 
     /// Returns the StatefulSet with this name, regardless of its owner.
     pub(crate) fn stateful_set(&self, name: &str, namespace: &str) -> Option<Arc<StatefulSet>> {
-        get_shared(&self.stateful_sets, name, namespace)
+        get_cached_arc(&self.stateful_sets, name, namespace)
     }
 
     /// Whether a backup pod is currently reading or storing a snapshot of the cluster.
@@ -185,23 +187,24 @@ impl Stores {
         adopt_uid: Option<&String>,
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
-        let stateful_set = get_cloned(&self.stateful_sets, &identity.name, namespace);
+        let stateful_set = get_cached_clone(&self.stateful_sets, &identity.name, namespace);
         let volumes = self.claim_template_name(identity, stateful_set.as_ref(), adopt_uid);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
-        let claims = (0..=crate::api::MAX_CLUSTER_SIZE)
-            .filter_map(|o| Some((o, get_cloned(&self.claims, &named.pvc_name(o), namespace)?)));
+        let claims = (0..=crate::api::MAX_CLUSTER_SIZE).filter_map(|o| {
+            Some((o, get_cached_clone(&self.claims, &named.pvc_name(o), namespace)?))
+        });
         let (claims, left) =
             claims.partition(|(_, claim)| !belongs_to_other_cluster(claim, identity));
         LiveObjects {
-            config_map: get_cloned(&self.config_maps, &identity.config_map_name(), namespace),
+            config_map: get_cached_clone(&self.config_maps, &identity.config_map_name(), namespace),
             stateful_set,
             services: [identity.peer_service_name(), identity.client_service_name()]
                 .into_iter()
                 .filter_map(|name| {
-                    Some((name.clone(), get_cloned(&self.services, &name, namespace)?))
+                    Some((name.clone(), get_cached_clone(&self.services, &name, namespace)?))
                 })
                 .collect(),
-            budget: get_cloned(&self.budgets, &identity.name, namespace),
+            budget: get_cached_clone(&self.budgets, &identity.name, namespace),
             policy: self.network_policy(identity),
             claims,
             left,
@@ -232,7 +235,7 @@ impl Stores {
     /// Returns the NetworkPolicy: `None` until the cache has synced, `Some(None)` if the cluster has no policy.
     fn network_policy(&self, identity: &ClusterIdentity) -> Option<Option<NetworkPolicy>> {
         self.policies.wait_until_ready().now_or_never()?.ok()?;
-        Some(get_cloned(&self.policies, &identity.name, &identity.namespace))
+        Some(get_cached_clone(&self.policies, &identity.name, &identity.namespace))
     }
 
     /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
@@ -250,8 +253,8 @@ impl Stores {
         Some(users)
     }
 
-    pub(crate) fn template_ca_bundle(&self, identity: &ClusterIdentity) -> Option<String> {
-        let set = get_cloned(&self.stateful_sets, &identity.name, &identity.namespace)?;
+    pub(crate) fn template_ca_config_map_name(&self, identity: &ClusterIdentity) -> Option<String> {
+        let set = get_cached_clone(&self.stateful_sets, &identity.name, &identity.namespace)?;
         let annotations = set.spec?.template.metadata?.annotations?;
         annotations.get(tls::CA_BUNDLE_ANNOTATION).cloned()
     }
@@ -260,7 +263,7 @@ impl Stores {
     #[must_use]
     pub fn member_pods(&self, identity: &ClusterIdentity) -> BTreeMap<u32, PodView> {
         let namespace = identity.namespace.as_str();
-        views::pod_views(identity, |name| get_shared(&self.pods, name, namespace))
+        views::pod_views(identity, |name| get_cached_arc(&self.pods, name, namespace))
     }
 }
 
@@ -287,16 +290,20 @@ pub(crate) async fn fetch_uncached_objects<'a>(
     }))
 }
 
-fn get_cloned<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<K>
+fn get_cached_clone<K>(store: &Store<CompressedObject<K>>, name: &str, namespace: &str) -> Option<K>
 where
-    K: Namespaced + Send + Sync + 'static,
+    K: NamespacedResource + Send + Sync + 'static,
 {
-    get_shared(store, name, namespace).map(Arc::unwrap_or_clone)
+    get_cached_arc(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 
-fn get_shared<K>(store: &Store<Packed<K>>, name: &str, namespace: &str) -> Option<Arc<K>>
+fn get_cached_arc<K>(
+    store: &Store<CompressedObject<K>>,
+    name: &str,
+    namespace: &str,
+) -> Option<Arc<K>>
 where
-    K: Namespaced + Send + Sync + 'static,
+    K: NamespacedResource + Send + Sync + 'static,
 {
     store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.unpack_cached())
 }

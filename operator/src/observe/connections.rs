@@ -14,8 +14,8 @@ use super::PodView;
 use crate::{
     backend::{CONNECT_TIMEOUT, Dial},
     cluster::identity::CLIENT_PORT,
-    error::error_chain,
-    etcd::{CallFailed, MemberClient},
+    error::error_chain_to_string,
+    etcd::{EtcdCallError, MemberClient},
     tls::TlsClient,
 };
 
@@ -147,7 +147,8 @@ impl ConnectionPool {
             "the endpoint uses TLS, and the operator has no certificate for it; bootstrap \
              the cluster from a snapshot instead (spec.bootstrap.restore)",
         )?;
-        let client = client.map_err(|error| format!("cannot connect: {}", error_chain(&error)))?;
+        let client =
+            client.map_err(|error| format!("cannot connect: {}", error_chain_to_string(&error)))?;
         let client = MemberClient::new(client);
         let address = url.to_owned();
         let open =
@@ -164,7 +165,7 @@ impl ConnectionPool {
         pod: &PodView,
         address: &str,
     ) -> Result<(MemberClient, bool), String> {
-        let describe = |error| format!("cannot connect: {}", error_chain(&error));
+        let describe = |error| format!("cannot connect: {}", error_chain_to_string(&error));
         let secure = async || {
             let tls = self.tls.as_ref().ok_or("the operator has no certificate to connect with")?;
             let dialled = dial.dial_tls(address, CLIENT_PORT, tls).await;
@@ -183,7 +184,7 @@ impl ConnectionPool {
         let client = plain().await?;
         // A plaintext dial succeeds even on a TLS port, so only a request reveals the mismatch.
         if self.tls.is_some()
-            && matches!(client.status().await, Err(CallFailed::Unreachable(_)))
+            && matches!(client.status().await, Err(EtcdCallError::Unreachable(_)))
             && let Ok(client) = secure().await
         {
             return Ok((client, true));

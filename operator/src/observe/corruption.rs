@@ -13,12 +13,12 @@ use super::{ConnectionPool, Observed};
 pub use crate::memory::CorruptionVerdict;
 use crate::{
     backend::Dial,
-    cluster::quorum::quorum,
-    etcd::{MemberClient, MemberReport},
+    cluster::quorum::quorum_size,
+    etcd::{MemberClient, MemberStatusResponse},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct StoreFingerprint {
+struct KeyspaceHash {
     revision: i64,
     compact_revision: i64,
     hash: u32,
@@ -32,7 +32,7 @@ pub(super) async fn check_corruption(
     connections: &ConnectionPool,
 ) -> CorruptionVerdict {
     let mut reports = observed.reports.values().flatten();
-    if !reports.any(MemberReport::has_any_corrupt_alarm) {
+    if !reports.any(MemberStatusResponse::has_any_corrupt_alarm) {
         return CorruptionVerdict::NotAsked;
     }
     let members = observed.membership.members().unwrap_or_default();
@@ -47,7 +47,7 @@ pub(super) async fn check_corruption(
     let mut found = Vec::new();
     for (pod, report) in observed.responding_voters() {
         if let Ok(member) = connections.connect_to_pod(dial, pod).await
-            && let Some(contents) = read_fingerprint(&member).await
+            && let Some(contents) = read_keyspace_hash(&member).await
         {
             found.push((report.member_id, contents));
         }
@@ -58,7 +58,7 @@ pub(super) async fn check_corruption(
         let known = found.iter().find(|(id, _)| *id == report.member_id);
         if let Some((id, contents)) = known
             && let Ok(member) = connections.connect_to_pod(dial, pod).await
-            && member.revision().await.ok() == Some(contents.revision)
+            && member.linearizable_revision().await.ok() == Some(contents.revision)
         {
             still.push((*id, *contents));
         }
@@ -68,32 +68,31 @@ pub(super) async fn check_corruption(
 
 /// Hashes a member's keys. Returns `None` on failure or if a write happened meanwhile, which is possible if the alarm
 /// was just disarmed.
-async fn read_fingerprint(member: &MemberClient) -> Option<StoreFingerprint> {
-    let revision = member.revision().await.ok()?;
+async fn read_keyspace_hash(member: &MemberClient) -> Option<KeyspaceHash> {
+    let revision = member.linearizable_revision().await.ok()?;
     // Revision 0 means the current one. If asked for exactly the compact revision, etcd would use the previous
     // compaction.
     let now = 0;
     let hash = member.hash(now).await.ok()?;
-    let is_same = member.revision().await.ok()? == revision;
-    is_same.then_some(StoreFingerprint {
+    let is_same = member.linearizable_revision().await.ok()? == revision;
+    is_same.then_some(KeyspaceHash {
         revision,
         compact_revision: hash.compact_revision,
         hash: hash.hash,
     })
 }
 
-fn find_corrupt_members(voters: &[u64], found: &[(u64, StoreFingerprint)]) -> CorruptionVerdict {
+fn find_corrupt_members(voters: &[u64], found: &[(u64, KeyspaceHash)]) -> CorruptionVerdict {
     let found = || found.iter().filter(|(id, _)| voters.contains(id));
-    let agree = |with: &StoreFingerprint| found().filter(|(_, it)| it == with).count();
-    let Some((_, sound)) = found().find(|(_, it)| agree(it) >= quorum(voters.len())) else {
+    let agree = |with: &KeyspaceHash| found().filter(|(_, it)| it == with).count();
+    let Some((_, sound)) = found().find(|(_, it)| agree(it) >= quorum_size(voters.len())) else {
         return CorruptionVerdict::Unclear;
     };
     if agree(sound) == voters.len() {
         return CorruptionVerdict::Nobody;
     }
     // A different revision also counts: a member that lost or duplicated a write stays at one permanently.
-    let differs =
-        |it: &StoreFingerprint| it != sound && it.compact_revision == sound.compact_revision;
+    let differs = |it: &KeyspaceHash| it != sound && it.compact_revision == sound.compact_revision;
     let wrong: BTreeSet<u64> = found().filter(|(_, it)| differs(it)).map(|(id, _)| *id).collect();
     if wrong.is_empty() { CorruptionVerdict::Unclear } else { CorruptionVerdict::Of(wrong) }
 }
@@ -109,7 +108,7 @@ mod tests {
         let found = found.filter(|(_, (hash, _))| *hash != 0);
         let found = found.map(|(id, (hash, compact_revision))| {
             let contents =
-                StoreFingerprint { revision: 9, compact_revision: *compact_revision, hash: *hash };
+                KeyspaceHash { revision: 9, compact_revision: *compact_revision, hash: *hash };
             (id, contents)
         });
         find_corrupt_members(&voters, &found.collect::<Vec<_>>())
@@ -125,7 +124,7 @@ mod tests {
 
     #[test]
     fn member_at_another_revision_is_corrupt() {
-        let contents = |revision, hash| StoreFingerprint { revision, compact_revision: 5, hash };
+        let contents = |revision, hash| KeyspaceHash { revision, compact_revision: 5, hash };
         let found = [(1, contents(9, 1)), (2, contents(9, 1)), (3, contents(8, 2))];
         assert_eq!(find_corrupt_members(&[1, 2, 3], &found), CorruptionVerdict::Of([3].into()));
     }

@@ -13,7 +13,7 @@ use super::{
     ConnectionPool, Observed,
     connections::parse_endpoint,
     parse_member_id,
-    status_request::{MIN_UNHEALTHY_TIMEOUT, STATUS_TIMEOUT, StatusError},
+    status_request::{MIN_UNHEALTHY_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
@@ -23,10 +23,10 @@ use crate::{
     },
     cluster::{
         identity::{ClusterIdentity, METRICS_PORT, REMOVE_MEMBERS_ANNOTATION},
-        quorum::quorum,
+        quorum::quorum_size,
     },
-    error::error_chain,
-    etcd::{Member, MemberReport},
+    error::error_chain_to_string,
+    etcd::{Member, MemberStatusResponse},
 };
 
 /// The observed state of the members that this operator does not run.
@@ -35,7 +35,7 @@ pub struct ExternalMembers {
     /// Client URLs of the external members.
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
-    pub answers: BTreeMap<String, Result<MemberReport, String>>,
+    pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
     /// IDs of the learners and unresponsive external voters that the leader has no connection to.
@@ -69,7 +69,7 @@ pub struct JoinTargetCluster {
 /// The observed state of one member of a cluster that is to be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinTargetMember {
-    pub report: MemberReport,
+    pub report: MemberStatusResponse,
     /// The member's backend quota in bytes. Some etcd releases do not report it.
     pub quota: Option<i64>,
     /// Whether the operator can read `/metrics` at the member's client URL.
@@ -114,7 +114,7 @@ impl ExternalMembers {
     }
 
     /// Returns the status reports of the external members that responded.
-    pub fn reports(&self) -> impl Iterator<Item = &MemberReport> {
+    pub fn reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.answers.values().flatten()
     }
 
@@ -126,20 +126,23 @@ impl ExternalMembers {
 
 /// Whether an outdated CRD seems to have dropped `status.guest`, the flag that says that this cluster joined an
 /// external one. Such a CRD also drops `endpoints`, so this is true if most voters are external and lack `endpoints`.
-pub(super) fn is_join_status_pruned(identity: &ClusterIdentity, observed: &Observed) -> bool {
+pub(super) fn is_join_flag_pruned_by_old_crd(
+    identity: &ClusterIdentity,
+    observed: &Observed,
+) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
-    external.filter(|it| it.endpoints.is_empty()).count() >= quorum(voters)
+    external.filter(|it| it.endpoints.is_empty()).count() >= quorum_size(voters)
 }
 
 /// Fetches the etcd status from each of `urls`. `members` is the number of members expected. A member may have several
 /// URLs, so once all members have responded, the remaining URLs get only a short timeout.
-pub(super) async fn fetch_statuses(
+pub(super) async fn fetch_external_statuses(
     urls: &BTreeSet<String>,
     members: usize,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> BTreeMap<String, Result<MemberReport, StatusError>> {
+) -> BTreeMap<String, Result<MemberStatusResponse, StatusError>> {
     let asked =
         urls.iter().map(async |url| (url.clone(), fetch_status(url, dial, connections).await));
     let mut asked: FuturesUnordered<_> = asked.collect();
@@ -147,10 +150,10 @@ pub(super) async fn fetch_statuses(
         urls.iter().map(|url| (url.clone(), Err(StatusError::Timeout))).collect();
     let (mut found, mut deadline) = (BTreeSet::new(), Instant::now() + STATUS_TIMEOUT);
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
-        found.extend(answer.as_ref().ok().map(|it: &MemberReport| it.member_id));
+        found.extend(answer.as_ref().ok().map(|it: &MemberStatusResponse| it.member_id));
         answers.insert(url, answer);
         if found.len() >= members {
-            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_TIMEOUT);
+            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_STATUS_TIMEOUT);
         }
     }
     answers
@@ -160,10 +163,10 @@ async fn fetch_status(
     url: &str,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> Result<MemberReport, StatusError> {
+) -> Result<MemberStatusResponse, StatusError> {
     let asked = async {
         let client = connections.connect_to_url(dial, url).await.map_err(StatusError::Failed)?;
-        Ok(client.member_report().await?)
+        Ok(client.fetch_member_report().await?)
     };
     let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusError::Timeout));
     if answer.is_err() {
@@ -182,7 +185,7 @@ pub(super) async fn observe_join_target(
     connections: &ConnectionPool,
 ) -> Result<JoinTargetCluster, String> {
     let endpoints: BTreeSet<String> = endpoints.iter().cloned().collect();
-    let answers = fetch_statuses(&endpoints, endpoints.len(), dial, connections).await;
+    let answers = fetch_external_statuses(&endpoints, endpoints.len(), dial, connections).await;
     let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
     if clusters.len() > 1 {
         let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
@@ -203,15 +206,17 @@ pub(super) async fn observe_join_target(
 
 async fn fetch_join_target_at(
     url: &str,
-    answer: &Result<MemberReport, StatusError>,
+    answer: &Result<MemberStatusResponse, StatusError>,
     endpoints: &BTreeSet<String>,
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Result<JoinTargetCluster, String> {
     let report = answer.as_ref().map_err(ToString::to_string)?;
     let client = connections.connect_to_url(dial, url).await?;
-    let members = client.membership().await.map_err(|failed| error_chain(&failed))?;
-    let authenticates = client.is_auth_enabled().await.map_err(|failed| error_chain(&failed))?;
+    let members =
+        client.linearizable_member_list().await.map_err(|failed| error_chain_to_string(&failed))?;
+    let authenticates =
+        client.is_auth_enabled().await.map_err(|failed| error_chain_to_string(&failed))?;
     let says = members
         .iter()
         .map(async |it| (it.id, fetch_member_details(it, endpoints, dial, connections).await));
@@ -230,7 +235,7 @@ async fn fetch_member_details(
     for url in member.client_urls.iter().chain(endpoints) {
         let asked = async {
             let client = connections.connect_to_url(dial, url).await?;
-            client.status().await.map_err(|failed| error_chain(&failed))
+            client.status().await.map_err(|failed| error_chain_to_string(&failed))
         };
         let answer = timeout(STATUS_TIMEOUT, asked).await;
         if !matches!(answer, Ok(Ok(_))) {
@@ -298,7 +303,7 @@ pub(super) async fn unreachable_from_leader(
             return !member.client_urls.is_empty();
         }
         identity.ordinal_of_member(&member.peer_urls).is_none()
-            && observed.report_of(member.id).is_none()
+            && observed.report_by_id(member.id).is_none()
     };
     let in_doubt: BTreeSet<u64> = members.iter().filter(is_in_doubt).map(|it| it.id).collect();
     if in_doubt.is_empty() || observed.others.urls.is_empty() {
@@ -318,7 +323,7 @@ async fn fetch_leader_metrics(
     connections: &ConnectionPool,
 ) -> Option<String> {
     let leader = observed.leader();
-    let leads = |answer: &Result<MemberReport, String>| {
+    let leads = |answer: &Result<MemberStatusResponse, String>| {
         answer.as_ref().is_ok_and(|it| Some(it.member_id) == leader)
     };
     let mut others = observed.others.answers.iter();
@@ -358,7 +363,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            is_join_status_pruned(&identity, &observed)
+            is_join_flag_pruned_by_old_crd(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

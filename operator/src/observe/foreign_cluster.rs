@@ -3,7 +3,7 @@
 //! With `hostNetwork` a pod has its node's IP address, and an etcd that already runs on that node answers there.
 
 use super::{Membership, Observed, PodView};
-use crate::{cluster::identity::ClusterIdentity, etcd::MemberReport};
+use crate::{cluster::identity::ClusterIdentity, etcd::MemberStatusResponse};
 
 const FREE_PORTS_HINT: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
 
@@ -22,7 +22,7 @@ pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut
 
 /// Discards status reports that must come from an unrelated etcd on the same node: the cluster ID differs, and the
 /// pod's own etcd has exited. This check needs no member list, so it works even if the unrelated etcd has no leader.
-pub(super) fn discard_exited_pod_reports(observed: &mut Observed) {
+pub(super) fn discard_reports_of_exited_pods(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.
     let current = match observed.membership {
@@ -38,7 +38,7 @@ pub(super) fn discard_exited_pod_reports(observed: &mut Observed) {
 
 fn discard_reports_where(
     observed: &mut Observed,
-    is_foreign: impl Fn(&PodView, &MemberReport) -> bool,
+    is_foreign: impl Fn(&PodView, &MemberStatusResponse) -> bool,
 ) -> bool {
     let mut has_discarded = false;
     for (ordinal, report) in &mut observed.reports {
@@ -69,8 +69,8 @@ mod tests {
     use super::*;
     use crate::{etcd::Member, observe::ContainerExit};
 
-    fn report(cluster_id: u64) -> MemberReport {
-        MemberReport {
+    fn report(cluster_id: u64) -> MemberStatusResponse {
+        MemberStatusResponse {
             member_id: 1,
             cluster_id,
             leader: Some(1),
@@ -135,7 +135,7 @@ mod tests {
                 ..Observed::default()
             };
             observed.status.cluster_id = Some("c".into());
-            discard_exited_pod_reports(&mut observed);
+            discard_reports_of_exited_pods(&mut observed);
             assert!(
                 observed.report_by_ordinal(0).is_some() && observed.report_by_ordinal(1).is_none()
             );

@@ -17,10 +17,10 @@ use crate::{
         identity::{ClusterIdentity, DRILL_ANNOTATION},
     },
     observe::{
-        BackupsView, ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, Observed,
-        RestoreResolver, Stores, admission_rejection, find_unowned_objects, find_unowned_pods,
+        BackupsView, ClusterObjects, DrillCluster, ExternalMembers, LiveObjects, ObjectCaches,
+        Observed, RestoreResolver, admission_rejection, find_unowned_objects, find_unowned_pods,
         find_unowned_pods_named, forget_deleted_volumes, members_receiving_snapshot,
-        observe_volume_topology,
+        observe_volume_reachability,
     },
     resources::{
         backup::agent_pod::restore_pod_name, member_annotation::MemberAnnotation,
@@ -34,7 +34,7 @@ const POD_CREATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 /// Observes the parts of a cluster's Kubernetes state that the caches do not show.
 pub(crate) struct KubernetesObserver<'a> {
     pub(crate) backend: &'a Backend,
-    pub(crate) stores: &'a Stores,
+    pub(crate) stores: &'a ObjectCaches,
     /// Cache of EtcdClusters, used to find the temporary cluster of this cluster's restore test (drill).
     pub(crate) clusters: &'a Store<EtcdCluster>,
     pub(crate) cluster: &'a EtcdCluster,
@@ -50,14 +50,14 @@ pub(crate) struct KubernetesObserver<'a> {
 impl KubernetesObserver<'_> {
     /// Completes `objects` with state that needs API requests, such as name conflicts and rejected pods. Returns `true`
     /// if member pods are missing for no known reason: a dry run shows that the API server would admit them.
-    pub(crate) async fn observe_uncached(
+    pub(crate) async fn add_uncached_state(
         &self,
         objects: &mut ClusterObjects,
     ) -> kube::Result<bool> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
-        recover_members_from_claims(identity, observed, self.desired.recovery_token.as_deref());
+        rebuild_members_from_pvcs(identity, observed, self.desired.recovery_token.as_deref());
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
             BackupsView::from_caches(stores, self.cluster, self.desired, status, now);
@@ -85,7 +85,7 @@ impl KubernetesObserver<'_> {
             }
             false => find_unowned_objects(kube, self.desired, live, self.is_ours).await?,
         };
-        let missing = missing_pods(live, observed, now);
+        let missing = overdue_pod_ordinals(live, observed, now);
         if !missing.is_empty() {
             let found = find_unowned_pods(kube, identity, &missing).await;
             observed.strangers.extend(found.unwrap_or_default());
@@ -96,7 +96,7 @@ impl KubernetesObserver<'_> {
             observed.receiving =
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
         }
-        observe_volume_topology(kube, observed).await;
+        observe_volume_reachability(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
         Ok(is_admitted)
     }
@@ -122,7 +122,7 @@ impl KubernetesObserver<'_> {
     ) -> bool {
         let identity = &self.desired.identity;
         let is_new = |ordinal: &&u32| {
-            let name = identity.member(**ordinal);
+            let name = identity.member_name(**ordinal);
             let mut members = observed.status.members.iter();
             let since = members.find(|it| it.name == name).and_then(|member| {
                 let since = member.last_seen.as_ref().or(member.learner_since.as_ref());
@@ -145,7 +145,7 @@ impl KubernetesObserver<'_> {
 
 /// Rebuilds a lost `status.members` from the annotations on the PVCs. Also marks `approved`, the value of the user's
 /// `recover-quorum` annotation, as spent, because the user set that annotation for an earlier outage.
-fn recover_members_from_claims(
+fn rebuild_members_from_pvcs(
     identity: &ClusterIdentity,
     observed: &mut Observed,
     approved: Option<&str>,
@@ -161,7 +161,7 @@ fn recover_members_from_claims(
         // Ignore PVCs with the data of a different etcd cluster.
         if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {
             observed.status.members.push(MemberStatus {
-                name: identity.member(*ordinal),
+                name: identity.member_name(*ordinal),
                 id: member.clone(),
                 volume: Some(claim.uid.clone()),
                 version: Some(version.clone()),
@@ -183,10 +183,10 @@ fn recover_members_from_claims(
 }
 
 /// Returns the ordinals of pods that are missing although the StatefulSet controller has had time to create them.
-fn missing_pods(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<u32> {
+fn overdue_pod_ordinals(live: &LiveObjects, observed: &Observed, now: Timestamp) -> Vec<u32> {
     let created = live.stateful_set.as_ref().and_then(ResourceExt::creation_timestamp);
     let had_time = created.is_some_and(|it| now.duration_since(it.0) >= POD_CREATION_TIMEOUT);
-    let replicas = observed.replicas();
+    let replicas = observed.stateful_set_replicas();
     let missing = (0..replicas).filter(|it| had_time && !observed.pods.contains_key(it));
     missing.collect()
 }

@@ -20,7 +20,7 @@ pub async fn list_live_pods(
     identity: &ClusterIdentity,
 ) -> Result<BTreeMap<u32, PodView>, kube::Error> {
     let api: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
-    let ours = ListParams::default().labels(&identity.selector());
+    let ours = ListParams::default().labels(&identity.label_selector());
     let pods = api.list(&ours).await?.items;
     let named = |name: &str| pods.iter().find(|pod| pod.name_any() == name).cloned();
     Ok(views::pod_views(identity, named))

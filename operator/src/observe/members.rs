@@ -11,18 +11,18 @@ use super::{
     ConnectionPool, JoinTarget, Membership, Observed, PodView,
     corruption::check_corruption,
     external_members, foreign_cluster, seeds,
-    status_request::{MIN_UNHEALTHY_TIMEOUT, STATUS_TIMEOUT, StatusError},
+    status_request::{MIN_UNHEALTHY_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusError},
 };
 use crate::{
     agent::protocol::SAVED_REVISION_METRIC,
     backend::{Dial, http_get::parse_metric},
     cluster::identity::{ClusterIdentity, METRICS_PORT},
-    etcd::{DatabaseStatus, MemberReport},
+    etcd::{DatabaseStatus, MemberStatusResponse},
     resources::backup::archiver_pod,
 };
 
 /// Adds each member's status and the cluster's membership to `observed`.
-pub async fn observe(
+pub async fn observe_etcd_members(
     identity: &ClusterIdentity,
     mut observed: Observed,
     dial: &dyn Dial,
@@ -31,10 +31,10 @@ pub async fn observe(
     if observed.status.cluster_id.is_none() {
         seeds::probe_data_dirs(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::is_join_status_pruned(identity, &observed);
+    observed.status.guest |= external_members::is_join_flag_pruned_by_old_crd(identity, &observed);
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
-        external_members::fetch_statuses(
+        external_members::fetch_external_statuses(
             &observed.others.urls,
             observed.recorded_external_members(identity).count(),
             dial,
@@ -45,7 +45,7 @@ pub async fn observe(
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
     // By now, a Service of the external members may route to one of our pods.
     let ours: BTreeSet<u64> = observed.reports.values().flatten().map(|it| it.member_id).collect();
-    let is_theirs = |answer: &Result<MemberReport, _>| {
+    let is_theirs = |answer: &Result<MemberStatusResponse, _>| {
         answer.as_ref().map_or(true, |it| !ours.contains(&it.member_id))
     };
     observed.others.answers = answers.filter(|(_, it)| is_theirs(it)).collect();
@@ -59,7 +59,7 @@ pub async fn observe(
     while foreign_cluster::discard_foreign_reports(identity, &mut observed) {
         observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
     }
-    foreign_cluster::discard_exited_pod_reports(&mut observed);
+    foreign_cluster::discard_reports_of_exited_pods(&mut observed);
     observed.corruption = check_corruption(&observed, dial, connections).await;
     let unreached =
         external_members::unreachable_from_leader(identity, &observed, dial, connections).await;
@@ -91,7 +91,7 @@ pub async fn observe(
 /// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
 fn record_reports(
     observed: &mut Observed,
-    reports: BTreeMap<u32, Result<(MemberReport, DatabaseStatus), StatusError>>,
+    reports: BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), StatusError>>,
 ) -> Vec<u32> {
     let mut locked = Vec::new();
     for (ordinal, answer) in reports {
@@ -131,7 +131,7 @@ async fn scrape_metrics<const N: usize>(
     dial: &dyn Dial,
     names: [&str; N],
 ) -> Vec<(u32, [Option<u64>; N])> {
-    let running = observed.pods.iter().filter(|(_, pod)| pod.is_active());
+    let running = observed.pods.iter().filter(|(_, pod)| pod.is_running_and_not_deleted());
     let asked = running.map(|(ordinal, pod)| async {
         let page = dial.page(pod.ip.as_deref()?, METRICS_PORT, "/metrics").await;
         let page = page.ok()?;
@@ -152,7 +152,7 @@ async fn fetch_all_statuses(
     observed: &Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> BTreeMap<u32, Result<(MemberReport, DatabaseStatus), StatusError>> {
+) -> BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), StatusError>> {
     let began = Instant::now();
     let with_address = observed.pods.iter().filter(|(_, pod)| pod.ip.is_some());
     let mut silent: BTreeMap<u32, &PodView> = with_address.map(|(o, pod)| (*o, pod)).collect();
@@ -168,9 +168,10 @@ async fn fetch_all_statuses(
     while let Ok(Some((ordinal, answer))) = timeout_at(deadline, asked.next()).await {
         silent.remove(&ordinal);
         reports.insert(ordinal, answer);
-        let all_awaited = !silent.keys().any(|ordinal| was_healthy(identity, observed, *ordinal));
+        let all_awaited =
+            !silent.keys().any(|ordinal| was_member_healthy(identity, observed, *ordinal));
         if all_awaited && reports.values().any(Result::is_ok) {
-            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_TIMEOUT);
+            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_STATUS_TIMEOUT);
             deadline = deadline.min(began + limit);
         }
     }
@@ -182,10 +183,10 @@ async fn fetch_all_statuses(
 }
 
 /// Whether the pod is running and its member was healthy in the last observation.
-fn was_healthy(identity: &ClusterIdentity, observed: &Observed, ordinal: u32) -> bool {
+fn was_member_healthy(identity: &ClusterIdentity, observed: &Observed, ordinal: u32) -> bool {
     let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let mut members = observed.status.members.iter();
-    pod.is_active()
+    pod.is_running_and_not_deleted()
         && members
             .any(|member| member.healthy && identity.ordinal_of_name(&member.name) == Some(ordinal))
 }
@@ -194,7 +195,7 @@ async fn fetch_status(
     dial: &dyn Dial,
     connections: &ConnectionPool,
     pod: &PodView,
-) -> Result<(MemberReport, DatabaseStatus), StatusError> {
+) -> Result<(MemberStatusResponse, DatabaseStatus), StatusError> {
     let asked = async {
         let client = connections.connect_to_pod(dial, pod).await.map_err(StatusError::Failed)?;
         Ok(client.status().await?)
@@ -219,7 +220,7 @@ async fn fetch_membership(
     let voters = observed.responding_voter_endpoints().into_iter();
     for (endpoint, report) in voters.filter(|(_, report)| report.leader.is_some()) {
         let answer = match connections.connect(dial, endpoint).await {
-            Ok(client) => client.membership().await.map_err(StatusError::from),
+            Ok(client) => client.linearizable_member_list().await.map_err(StatusError::from),
             Err(error) => Err(StatusError::Failed(error)),
         };
         match answer {

@@ -42,7 +42,7 @@ use crate::{
         desired::{Desired, PeerListeners},
         identity::ClusterIdentity,
     },
-    etcd::{DatabaseStatus, Member, MemberReport, exit_cause::ExitCause},
+    etcd::{DatabaseStatus, Member, MemberStatusResponse, exit_cause::ExitCause},
     resources::member_annotation::MemberAnnotation,
     tls::CertificatesState,
 };
@@ -52,9 +52,11 @@ pub use admission::admission_rejection;
 pub use backups::{
     BackupsView,
     agents::{AgentPod, AgentState, NO_ETCDUTL_MESSAGE, agent_pod_view},
-    archiver::{ArchiverView, ContinuousBackupView},
+    archiver::{ContinuousBackupView, LogArchiverPodView},
     drills::DrillCluster,
-    latest_backup::{BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackups, PreUpgradeBackup},
+    latest_backup::{
+        BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackupTracker, PreUpgradeBackup,
+    },
     restores::{
         BEFORE_RESTORE_ANNOTATION, PreRestoreBackup, RestoreRequest, RestoreResolver, RestoreView,
     },
@@ -62,25 +64,26 @@ pub use backups::{
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
     restores::{
-        OUTAGE_PREFIX, before_restore_annotation, first_member_data_dir, has_restore_started,
+        OUTAGE_TIME_PREFIX, before_restore_annotation_value, first_member_data_dir,
+        has_member_0_been_restored,
     },
 };
 pub(crate) use caches::fetch_uncached_objects;
-pub use caches::{CachesClosed, CachesSynced, ClusterObjects, Stores};
+pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};
 pub use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
 pub(crate) use external_members::approved_removals;
 pub use external_members::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
 pub(crate) use kubernetes::KubernetesObserver;
 pub use live_pods::list_live_pods;
-pub use members::{members_receiving_snapshot, observe};
-pub use packed::{Packed, Packer};
-pub use seeds::SeedView;
-pub use unowned::{EarlierCluster, UnownedObject, find_unowned_objects, find_unowned_pods};
+pub use members::{members_receiving_snapshot, observe_etcd_members};
+pub use packed::{CompressedObject, ObjectCompressor};
+pub use seeds::SeedPodView;
+pub use unowned::{DeletedCluster, UnownedObject, find_unowned_objects, find_unowned_pods};
 pub(crate) use unowned::{detect_other_operator, find_unowned_pods_named};
-pub(crate) use views::{capacity, is_owned_by, minimum_size, requested_size};
+pub(crate) use views::{is_owned_by, minimum_pvc_size, pvc_capacity, requested_size};
 pub use volume_topology::{
-    forget_deleted_volumes, lookup_volume_topology, observe_volume_topology,
+    forget_deleted_volumes, lookup_volume_reachability, observe_volume_reachability,
 };
 
 /// A snapshot of one cluster's observed state.
@@ -89,7 +92,7 @@ pub struct Observed {
     /// Member pods by ordinal.
     pub pods: BTreeMap<u32, PodView>,
     /// The pods that create the data directories of a new cluster, by ordinal.
-    pub seeds: BTreeMap<u32, SeedView>,
+    pub seeds: BTreeMap<u32, SeedPodView>,
     /// PVCs by ordinal.
     pub claims: BTreeMap<u32, ClaimView>,
     /// PVCs that a deleted cluster with the same name left behind and that this cluster has yet to adopt, by ordinal.
@@ -98,7 +101,7 @@ pub struct Observed {
     /// The members' configuration files, by file name. `None` if the ConfigMap does not exist.
     pub config: Option<BTreeMap<String, String>>,
     /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
-    pub reports: BTreeMap<u32, Result<MemberReport, String>>,
+    pub reports: BTreeMap<u32, Result<MemberStatusResponse, String>>,
     /// ID of a member that lost its data and bootstrapped an empty cluster (split brain; `beganAgain` in the status).
     /// Its response is excluded from `reports`.
     pub second_cluster: Option<u64>,
@@ -133,9 +136,9 @@ pub struct Observed {
     pub strangers: Vec<UnownedObject>,
     /// The last deleted EtcdCluster with this name that left PVCs behind. `None` once the user has chosen to adopt or
     /// ignore those PVCs, and after this cluster has bootstrapped.
-    pub earlier: Option<EarlierCluster>,
+    pub earlier: Option<DeletedCluster>,
     /// Deleted EtcdClusters with this name that left PVCs behind, except for the most recent one (see `earlier`).
-    pub still_earlier: Vec<EarlierCluster>,
+    pub still_earlier: Vec<DeletedCluster>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
     /// The annotation that requests an in-place restore of this cluster, even if the request was rejected.
@@ -151,7 +154,7 @@ pub struct Observed {
     /// A leftover restore pod, if no restore is requested any more.
     pub unwanted_restore: Option<AgentPod>,
     /// A leftover log archiver pod, if continuous backup is no longer needed.
-    pub unwanted_follower: Option<ArchiverView>,
+    pub unwanted_follower: Option<LogArchiverPodView>,
     /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
     /// This reconcile's comparison of the restored data with the backup. Set only in a restore test's own cluster.
@@ -232,7 +235,7 @@ pub struct PodView {
 impl PodView {
     /// Whether the etcd container is running and the pod is not being deleted.
     #[must_use]
-    pub fn is_active(&self) -> bool {
+    pub fn is_running_and_not_deleted(&self) -> bool {
         self.running && !self.terminating
     }
 
@@ -274,7 +277,7 @@ pub struct ClaimView {
     /// Whether any node can mount the volume.
     pub home: VolumeReachability,
     /// How the data on this PVC is kept. Set only if its member was dropped in a recovery from quorum loss.
-    pub kept: Option<DataRetention>,
+    pub kept: Option<DroppedMemberDataRetention>,
     /// Name of the backup that was restored onto this PVC.
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
@@ -293,7 +296,7 @@ pub struct ClaimView {
 
 /// How the operator keeps the data of a member that was dropped when the cluster was rebuilt after losing quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DataRetention {
+pub enum DroppedMemberDataRetention {
     /// The PersistentVolume is retained when the PVC is deleted.
     Volume,
     /// The PVC is kept, because the operator lacks permission to patch PersistentVolumes. The replacement member uses
@@ -370,20 +373,20 @@ pub(crate) fn parse_member_id(id: &str) -> Option<u64> {
 }
 
 impl Observed {
-    pub(crate) fn replicas(&self) -> u32 {
+    pub(crate) fn stateful_set_replicas(&self) -> u32 {
         self.stateful_set.as_ref().map_or(0, |set| set.replicas)
     }
 
     /// Returns the etcd status response of the member with this ordinal, if any. A response proves that the member is
     /// running, even if the pod's status does not show that yet.
     #[must_use]
-    pub fn report_by_ordinal(&self, ordinal: u32) -> Option<&MemberReport> {
+    pub fn report_by_ordinal(&self, ordinal: u32) -> Option<&MemberStatusResponse> {
         self.reports.get(&ordinal)?.as_ref().ok()
     }
 
     /// Returns the etcd image that a new pod gets. This is not the image in the spec while an upgrade is waiting for
     /// the maintenance window or for the pre-upgrade backup.
-    pub(crate) fn template_image<'a>(&'a self, desired: &'a Desired) -> &'a String {
+    pub(crate) fn image_for_new_pods<'a>(&'a self, desired: &'a Desired) -> &'a String {
         self.stateful_set.as_ref().and_then(|set| set.image.as_ref()).unwrap_or(&desired.image)
     }
 
@@ -394,19 +397,19 @@ impl Observed {
 
     /// Returns the status response that carries this member ID, if any.
     #[must_use]
-    pub fn report_of(&self, id: u64) -> Option<&MemberReport> {
+    pub fn report_by_id(&self, id: u64) -> Option<&MemberStatusResponse> {
         self.all_reports().find(|report| report.member_id == id)
     }
 
     /// Returns the status responses of all members, including external ones.
-    pub fn all_reports(&self) -> impl Iterator<Item = &MemberReport> {
+    pub fn all_reports(&self) -> impl Iterator<Item = &MemberStatusResponse> {
         self.reports.values().flatten().chain(self.others.reports())
     }
 
     /// Returns the pods and status responses of the responding voters that this operator runs. The leader comes first,
     /// because it can serve requests without forwarding them.
     #[must_use]
-    pub fn responding_voters(&self) -> Vec<(&PodView, &MemberReport)> {
+    pub fn responding_voters(&self) -> Vec<(&PodView, &MemberStatusResponse)> {
         let leader = self.leader();
         let mut voters: Vec<_> = self
             .reports
@@ -420,7 +423,7 @@ impl Observed {
 
     /// Returns all voters that responded, including external ones, with their endpoints. The leader comes first.
     #[must_use]
-    pub fn responding_voter_endpoints(&self) -> Vec<(MemberEndpoint<'_>, &MemberReport)> {
+    pub fn responding_voter_endpoints(&self) -> Vec<(MemberEndpoint<'_>, &MemberStatusResponse)> {
         let ours = self.responding_voters().into_iter();
         let ours = ours.map(|(pod, report)| (MemberEndpoint::Pod(pod), report));
         let others = self.others.answers.iter().filter_map(|(url, answer)| {
@@ -435,7 +438,7 @@ impl Observed {
 
     /// Returns the entry of `status.members` for this member ID.
     #[must_use]
-    pub fn recorded_member(&self, id: u64) -> Option<&MemberStatus> {
+    pub fn member_status_by_id(&self, id: u64) -> Option<&MemberStatus> {
         let id = format!("{id:x}");
         self.status.members.iter().find(|member| member.id == id)
     }
@@ -484,7 +487,7 @@ impl Observed {
         }
         if let Some(problem) = &pod.trouble {
             let cause = pod.last_exit.as_ref().filter(|_| !pod.running);
-            let cause = cause.and_then(|exit| ExitCause::of(&exit.message));
+            let cause = cause.and_then(|exit| ExitCause::from_message(&exit.message));
             return match cause {
                 Some(cause) => format!("{cause}: {problem}"),
                 None => problem.clone(),

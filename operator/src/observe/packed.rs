@@ -23,18 +23,18 @@ const MAX_UNPACKED_OBJECTS: usize = 16;
 
 /// A Kubernetes object of kind `K`, stored as compressed JSON.
 #[derive(Clone, Debug)]
-pub struct Packed<K> {
+pub struct CompressedObject<K> {
     name: Box<str>,
     namespace: Option<Box<str>>,
     packed: Box<[u8]>,
     /// Identifies this object in the cache of decompressed objects. Unique among the objects of one `Packer`.
     number: u64,
-    common: Arc<SharedPackerState>,
+    common: Arc<SharedCompressorState>,
     kind: PhantomData<fn() -> K>,
 }
 
 #[derive(Debug)]
-struct SharedPackerState {
+struct SharedCompressorState {
     /// The compression dictionary: the JSON of the first object packed.
     example: Box<[u8]>,
     /// Recently read objects with their sequence numbers, most recent first.
@@ -43,25 +43,28 @@ struct SharedPackerState {
 
 /// Compresses objects of one kind, using the first object as the dictionary.
 #[derive(Debug, Default)]
-pub struct Packer {
-    common: OnceLock<Arc<SharedPackerState>>,
+pub struct ObjectCompressor {
+    common: OnceLock<Arc<SharedCompressorState>>,
     count: AtomicU64,
 }
 
-impl Packer {
+impl ObjectCompressor {
     /// Serializes and compresses an object.
     ///
     /// # Panics
     /// Never: serialization fails only for maps with non-string keys, which Kubernetes types do not have.
-    pub fn pack<K: Resource<DynamicType = ()> + Serialize>(&self, object: &K) -> Packed<K> {
+    pub fn pack<K: Resource<DynamicType = ()> + Serialize>(
+        &self,
+        object: &K,
+    ) -> CompressedObject<K> {
         let text = serde_json::to_vec(object).expect("Kubernetes objects serialize to JSON");
         let common = self.common.get_or_init(|| {
-            Arc::new(SharedPackerState {
+            Arc::new(SharedCompressorState {
                 example: text.as_slice().into(),
                 unpacked: Mutex::default(),
             })
         });
-        Packed {
+        CompressedObject {
             name: object.name_any().into(),
             namespace: object.meta().namespace.clone().map(Into::into),
             packed: lz4_flex::block::compress_prepend_size_with_dict(&text, &common.example).into(),
@@ -72,11 +75,11 @@ impl Packer {
     }
 }
 
-impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
+impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObject<K> {
     /// Compresses one object on its own, without a compression dictionary shared with other objects.
     #[must_use]
     pub fn new(object: &K) -> Self {
-        Packer::default().pack(object)
+        ObjectCompressor::default().pack(object)
     }
 
     /// Decompresses and deserializes the object.
@@ -113,7 +116,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Packed<K> {
     }
 }
 
-impl<K: Resource<DynamicType = ()>> Lookup for Packed<K> {
+impl<K: Resource<DynamicType = ()>> Lookup for CompressedObject<K> {
     type DynamicType = ();
 
     fn kind((): &()) -> Cow<'_, str> {
@@ -166,7 +169,7 @@ mod tests {
             "status": {"replicas": 3, "readyReplicas": 2},
         }))
         .unwrap();
-        let packed = Packed::new(&set);
+        let packed = CompressedObject::new(&set);
         assert_eq!(packed.unpack(), set);
         assert_eq!(packed.name().as_deref(), Some("a"));
         assert_eq!(Lookup::namespace(&packed).as_deref(), Some("b"));
@@ -174,7 +177,7 @@ mod tests {
 
     #[test]
     fn recent_reads_are_cached_per_object_version() {
-        let packer = Packer::default();
+        let packer = ObjectCompressor::default();
         let version = |replicas: usize| {
             let set = json!({"metadata": {"name": "a"}, "status": {"replicas": replicas}});
             packer.pack(&serde_json::from_value::<StatefulSet>(set).unwrap())
@@ -196,7 +199,7 @@ mod tests {
             let metadata = json!({"name": name, "uid": format!("of-{name}"), "labels": labels});
             serde_json::from_value(json!({"metadata": metadata})).unwrap()
         };
-        let packer = Packer::default();
+        let packer = ObjectCompressor::default();
         let (first, second) = (packer.pack(&set("a")), packer.pack(&set("b")));
         assert_eq!(first.unpack(), set("a"));
         assert_eq!(second.unpack(), set("b"));

@@ -10,7 +10,7 @@ use kube::{
     runtime::reflector::{Lookup, Store},
 };
 
-use super::Packed;
+use super::CompressedObject;
 use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity},
     resources::{
@@ -21,8 +21,8 @@ use crate::{
 
 /// Returns the PVCs of all current and deleted clusters with the name in `identity`. Each PVC is paired with the prefix
 /// of its name, `data-UID`. Other PVCs in the cache are not decompressed.
-pub(super) fn claims_by_cluster_name<'a>(
-    claims: &'a Store<Packed<PersistentVolumeClaim>>,
+pub(super) fn pvcs_of_same_name_clusters<'a>(
+    claims: &'a Store<CompressedObject<PersistentVolumeClaim>>,
     identity: &'a ClusterIdentity,
 ) -> impl Iterator<Item = (String, PersistentVolumeClaim)> + 'a {
     claims.state().into_iter().filter_map(|claim| {
@@ -38,11 +38,11 @@ pub(super) fn claims_by_cluster_name<'a>(
 /// Returns the name prefix (`data-UID`) of the PVCs that belong to the cluster with the UID `uid`. The UID in the
 /// prefix differs from `uid` if the PVCs were adopted from a deleted cluster.
 pub(super) fn claim_prefix_for_uid(
-    claims: &Store<Packed<PersistentVolumeClaim>>,
+    claims: &Store<CompressedObject<PersistentVolumeClaim>>,
     identity: &ClusterIdentity,
     uid: &str,
 ) -> Option<String> {
-    let mut found = claims_by_cluster_name(claims, identity);
+    let mut found = pvcs_of_same_name_clusters(claims, identity);
     let is_theirs = |claim: &PersistentVolumeClaim| {
         claim.labels().get(CLUSTER_UID_LABEL).is_some_and(|it| it == uid)
             && claim.metadata.deletion_timestamp.is_none()
@@ -58,14 +58,17 @@ pub(super) fn belongs_to_other_cluster(
 }
 
 /// Returns when the PVC was adopted by its current cluster, or else when it was created.
-pub(super) fn owned_since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
+pub(super) fn adoption_or_creation_time(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
     let taken = claim.annotations().get(ADOPTED_AT_ANNOTATION).and_then(|it| it.parse().ok());
     taken.or_else(|| claim.creation_timestamp().map(|created| created.0))
 }
 
 /// Whether another cluster left this PVC behind with data on it. The PVC must have no owner, must not be terminating,
 /// and must not be the target of an unfinished restore.
-pub(super) fn is_retained(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> bool {
+pub(super) fn is_left_by_deleted_cluster(
+    claim: &PersistentVolumeClaim,
+    identity: &ClusterIdentity,
+) -> bool {
     let noted = claim.annotations();
     let never_began =
         noted.contains_key(RESTORING_ANNOTATION) && !noted.contains_key(MEMBER_ANNOTATION);
@@ -102,7 +105,7 @@ mod tests {
             "spec": spec,
             "status": {"phase": phase},
         });
-        is_retained(&serde_json::from_value(claim).expect("a claim"), &identity)
+        is_left_by_deleted_cluster(&serde_json::from_value(claim).expect("a claim"), &identity)
     }
 
     #[test]

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_TIMEOUT, views};
+use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_STATUS_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
     backend::{
@@ -29,7 +29,7 @@ const WAL_SYNCS_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 const MAX_QUOTED_LOG_CHARS: usize = 300;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SeedView {
+pub struct SeedPodView {
     pub pod: PodView,
     /// ID of the member whose data directory the pod creates.
     pub member: Option<u64>,
@@ -48,7 +48,7 @@ pub struct SeedView {
 pub(super) fn seed_views<P: Borrow<Pod>>(
     identity: &ClusterIdentity,
     get_pod: impl Fn(&str) -> Option<P>,
-) -> BTreeMap<u32, SeedView> {
+) -> BTreeMap<u32, SeedPodView> {
     let found = (0..MAX_CLUSTER_SIZE).filter_map(|ordinal| {
         let pod = get_pod(&seed_pod_name(identity, ordinal))?;
         views::is_owned_by_cluster(pod.borrow(), identity)
@@ -57,7 +57,7 @@ pub(super) fn seed_views<P: Borrow<Pod>>(
     found.collect()
 }
 
-fn seed_view(pod: &Pod) -> SeedView {
+fn seed_view(pod: &Pod) -> SeedPodView {
     let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
     let stripped = || {
         format!(
@@ -66,12 +66,12 @@ fn seed_view(pod: &Pod) -> SeedView {
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
     let view = views::pod_view(pod);
-    SeedView {
+    SeedPodView {
         member: pod.annotations().get(SEED_MEMBER_ANNOTATION).and_then(|id| parse_member_id(id)),
         has_data: view.ready,
         pod: view,
         // etcd exits with an error when its pod is deleted.
-        failure: failure_message(pod)
+        failure: seed_pod_failure_message(pod)
             .or_else(|| inputs.is_none().then(stripped))
             .filter(|_| deleted.is_none()),
         ended: terminated_containers(pod)
@@ -84,13 +84,13 @@ fn seed_view(pod: &Pod) -> SeedView {
 
 /// Sets `has_data` of each running seed (bootstrap) pod from its etcd metrics. The metrics prove that the data is on
 /// disk, up to a second before the readiness probe passes. For an unreachable pod, `has_data` still follows readiness.
-pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &dyn Dial) {
-    let running = seeds.values_mut().filter(|seed| seed.pod.is_active());
+pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedPodView>, dial: &dyn Dial) {
+    let running = seeds.values_mut().filter(|seed| seed.pod.is_running_and_not_deleted());
     join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
         let page = dial.page(ip, METRICS_PORT, "/metrics");
-        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_TIMEOUT, page).await {
-            seed.has_data = has_bootstrapped(&metrics, member);
+        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_STATUS_TIMEOUT, page).await {
+            seed.has_data = has_saved_initial_membership(&metrics, member);
         }
     }))
     .await;
@@ -98,7 +98,7 @@ pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedView>, dial: &
 
 /// Whether the scraped `metrics` show that etcd has saved its initial member list. They must also show the ID `member`,
 /// because with `hostNetwork` another etcd on the node may have answered.
-fn has_bootstrapped(metrics: &str, member: u64) -> bool {
+fn has_saved_initial_membership(metrics: &str, member: u64) -> bool {
     // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before
     // that.
     parse_labelled_metric(metrics, "etcd_server_id", &format!("server_id=\"{member:x}\"")).is_some()
@@ -112,7 +112,7 @@ fn terminated_containers(pod: &Pod) -> impl Iterator<Item = (&String, &Container
     all.flatten().filter_map(|it| Some((&it.name, it.state.as_ref()?.terminated.as_ref()?)))
 }
 
-fn failure_message(pod: &Pod) -> Option<String> {
+fn seed_pod_failure_message(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let has_failed = status.phase.as_deref() == Some("Failed");
     let etcd = terminated_containers(pod).find(|(name, _)| *name == ETCD_CONTAINER);
@@ -123,7 +123,7 @@ fn failure_message(pod: &Pod) -> Option<String> {
     };
     let log = exit.message.as_deref().unwrap_or_default();
     let last_line = log.lines().last().or(exit.reason.as_deref()).unwrap_or_default();
-    let cause = match ExitCause::of(log) {
+    let cause = match ExitCause::from_message(log) {
         Some(cause) => cause.to_string(),
         None => last_line.chars().take(MAX_QUOTED_LOG_CHARS).collect(),
     };
@@ -141,9 +141,9 @@ mod tests {
         let metrics = |id, syncs| {
             format!("etcd_server_id{{server_id=\"{id}\"}} 1\n{WAL_SYNCS_METRIC} {syncs}\n")
         };
-        assert!(has_bootstrapped(&metrics("a1", 3), 0xa1));
-        assert!(!has_bootstrapped(&metrics("a1", 2), 0xa1));
-        assert!(!has_bootstrapped(&metrics("b2", 3), 0xa1));
+        assert!(has_saved_initial_membership(&metrics("a1", 3), 0xa1));
+        assert!(!has_saved_initial_membership(&metrics("a1", 2), 0xa1));
+        assert!(!has_saved_initial_membership(&metrics("b2", 3), 0xa1));
     }
 
     #[test]

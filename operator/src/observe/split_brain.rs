@@ -14,7 +14,7 @@ impl Observed {
     pub fn discard_split_brain_report(&mut self) {
         let marked = self.status.members.iter().find(|it| it.began_again);
         self.second_cluster = marked.and_then(|it| parse_member_id(&it.id));
-        if self.second_cluster.is_some_and(|id| self.report_of(id).is_some()) {
+        if self.second_cluster.is_some_and(|id| self.report_by_id(id).is_some()) {
             self.reports.insert(0, Err(SPLIT_BRAIN_MESSAGE.to_owned()));
             self.databases.remove(&0);
         }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::{
-    error::error_chain,
-    etcd::{CallFailed, LOGIN_REQUIRED_MESSAGE},
+    error::error_chain_to_string,
+    etcd::{EtcdCallError, LOGIN_REQUIRED_MESSAGE},
 };
 
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
@@ -12,7 +12,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lower bound of the shortened status timeout for members that were last seen unhealthy. The shortened timeout is ten
 /// times the latency of the slowest healthy member. It keeps a starting learner from delaying every reconcile.
-pub(super) const MIN_UNHEALTHY_TIMEOUT: Duration = Duration::from_millis(250);
+pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum StatusError {
@@ -24,11 +24,11 @@ pub(super) enum StatusError {
     Failed(String),
 }
 
-impl From<CallFailed> for StatusError {
-    fn from(failed: CallFailed) -> Self {
+impl From<EtcdCallError> for StatusError {
+    fn from(failed: EtcdCallError) -> Self {
         match failed {
-            CallFailed::WantsLogin => Self::LoginRequired,
-            other => Self::Failed(error_chain(&other)),
+            EtcdCallError::WantsLogin => Self::LoginRequired,
+            other => Self::Failed(error_chain_to_string(&other)),
         }
     }
 }

@@ -20,8 +20,10 @@ use kube::{
 };
 
 use super::{
-    LiveObjects, Packed, is_owned_by,
-    retained_claims::{claims_by_cluster_name, is_retained, owned_since},
+    CompressedObject, LiveObjects, is_owned_by,
+    retained_claims::{
+        adoption_or_creation_time, is_left_by_deleted_cluster, pvcs_of_same_name_clusters,
+    },
 };
 use crate::{
     api::{EtcdCluster, MAX_CLUSTER_SIZE},
@@ -29,7 +31,7 @@ use crate::{
         desired::Desired,
         identity::{CLUSTER_UID_LABEL, ClusterIdentity, START_EMPTY_ANNOTATION},
     },
-    k8s::object::Namespaced,
+    k8s::object::NamespacedResource,
 };
 
 /// An object that has a name the cluster needs, but is not owned by the cluster.
@@ -46,14 +48,14 @@ const OTHER_OPERATOR_LABEL: &str = "etcd.etcd.io/cluster";
 
 /// Resources that another operator has created for an EtcdCluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum OtherOperator {
+pub(crate) enum OtherOperatorResources {
     /// The other operator's StatefulSet exists, so its members may be running.
     Members,
     /// Only the other operator's PVCs exist. Holds their names.
     Volumes(Vec<String>),
 }
 
-impl OtherOperator {
+impl OtherOperatorResources {
     /// Returns the name prefix of the other operator's PVCs. A user who sets the `start-empty` annotation to this
     /// prefix makes this operator ignore those PVCs.
     fn claim_prefix(cluster: &str) -> String {
@@ -90,15 +92,15 @@ impl OtherOperator {
 pub(crate) fn detect_other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,
-    claims: &Store<Packed<PersistentVolumeClaim>>,
-) -> Option<OtherOperator> {
+    claims: &Store<CompressedObject<PersistentVolumeClaim>>,
+) -> Option<OtherOperatorResources> {
     let uid = cluster.metadata.uid.as_ref()?;
     let is_others =
         |set: &StatefulSet| is_owned_by(set, uid) && !set.labels().contains_key(CLUSTER_UID_LABEL);
     if set.is_some_and(is_others) {
-        return Some(OtherOperator::Members);
+        return Some(OtherOperatorResources::Members);
     }
-    let prefix = OtherOperator::claim_prefix(&cluster.name_any());
+    let prefix = OtherOperatorResources::claim_prefix(&cluster.name_any());
     if cluster.is_bootstrapped()
         || cluster.annotations().get(START_EMPTY_ANNOTATION) == Some(&prefix)
     {
@@ -112,12 +114,12 @@ pub(crate) fn detect_other_operator(
     let others = named.filter(|claim| claim.unpack().labels().contains_key(OTHER_OPERATOR_LABEL));
     let names: Vec<String> =
         others.filter_map(|it| Some(Lookup::name(it.as_ref())?.into_owned())).collect();
-    (!names.is_empty()).then_some(OtherOperator::Volumes(names))
+    (!names.is_empty()).then_some(OtherOperatorResources::Volumes(names))
 }
 
 /// A deleted EtcdCluster with the same name whose PVCs were retained.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EarlierCluster {
+pub struct DeletedCluster {
     pub uid: String,
     /// Names of the retained PVCs.
     pub claims: Vec<String>,
@@ -139,17 +141,17 @@ pub async fn find_unowned_objects(
     let [peers, clients] = [identity.peer_service_name(), identity.client_service_name()];
     let config = identity.config_map_name();
     let found = futures::try_join!(
-        checker.check_object::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
-        checker.check_object::<ConfigMap>(live.config_map.as_ref(), &config),
-        checker.check_object::<Service>(live.services.get(&peers), &peers),
-        checker.check_object::<Service>(live.services.get(&clients), &clients),
-        checker.check_object::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
+        checker.find_name_conflict::<StatefulSet>(live.stateful_set.as_ref(), &identity.name),
+        checker.find_name_conflict::<ConfigMap>(live.config_map.as_ref(), &config),
+        checker.find_name_conflict::<Service>(live.services.get(&peers), &peers),
+        checker.find_name_conflict::<Service>(live.services.get(&clients), &clients),
+        checker.find_name_conflict::<PodDisruptionBudget>(live.budget.as_ref(), &identity.name),
     )?;
     let (set, config, peers, clients, budget) = found;
     // If NetworkPolicies cannot be listed, the operator writes none, so none can conflict.
     let policy = match live.policy.as_ref().filter(|_| desired.network_policy.is_some()) {
         Some(cached) => {
-            checker.check_object::<NetworkPolicy>(cached.as_ref(), &identity.name).await?
+            checker.find_name_conflict::<NetworkPolicy>(cached.as_ref(), &identity.name).await?
         }
         None => None,
     };
@@ -166,8 +168,12 @@ pub async fn find_unowned_pods(
     identity: &ClusterIdentity,
     missing: &[u32],
 ) -> Result<Vec<UnownedObject>, kube::Error> {
-    find_unowned_pods_named(kube, identity, missing.iter().map(|it| identity.member(*it)).collect())
-        .await
+    find_unowned_pods_named(
+        kube,
+        identity,
+        missing.iter().map(|it| identity.member_name(*it)).collect(),
+    )
+    .await
 }
 
 pub(crate) async fn find_unowned_pods_named(
@@ -181,7 +187,7 @@ pub(crate) async fn find_unowned_pods_named(
         let pod = pods.get_opt(&name).await?;
         let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
         found.extend(
-            pod.filter(|pod| !ours(pod)).and_then(|pod| check_ownership(identity, &pod, &name)),
+            pod.filter(|pod| !ours(pod)).and_then(|pod| describe_if_unowned(identity, &pod, &name)),
         );
     }
     Ok(found)
@@ -194,24 +200,24 @@ struct OwnershipChecker<'a> {
 }
 
 impl OwnershipChecker<'_> {
-    async fn check_object<K: Namespaced>(
+    async fn find_name_conflict<K: NamespacedResource>(
         &self,
         cached: Option<&K>,
         name: &str,
     ) -> Result<Option<UnownedObject>, kube::Error> {
         if let Some(cached) = cached {
-            return Ok(check_ownership(self.identity, cached, name));
+            return Ok(describe_if_unowned(self.identity, cached, name));
         }
         if (self.is_ours)(&format!("{} {name}", K::kind(&()))) {
             return Ok(None);
         }
         let api: Api<K> = Api::namespaced(self.kube.clone(), &self.identity.namespace);
         let found = api.get_opt(name).await?;
-        Ok(found.and_then(|found| check_ownership(self.identity, &found, name)))
+        Ok(found.and_then(|found| describe_if_unowned(self.identity, &found, name)))
     }
 }
 
-fn check_ownership<K: Resource<DynamicType = ()>>(
+fn describe_if_unowned<K: Resource<DynamicType = ()>>(
     identity: &ClusterIdentity,
     object: &K,
     name: &str,
@@ -246,22 +252,22 @@ fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> b
 /// Returns the deleted EtcdClusters with this name that left PVCs behind, newest first. PVCs with the same name prefix
 /// count as one cluster's, even if a later cluster has adopted some of them.
 #[must_use]
-pub(super) fn earlier_clusters(
-    claims: &Store<Packed<PersistentVolumeClaim>>,
+pub(super) fn find_deleted_predecessors(
+    claims: &Store<CompressedObject<PersistentVolumeClaim>>,
     identity: &ClusterIdentity,
-) -> Vec<EarlierCluster> {
-    let kept =
-        claims_by_cluster_name(claims, identity).filter(|(_, claim)| is_retained(claim, identity));
+) -> Vec<DeletedCluster> {
+    let kept = pvcs_of_same_name_clusters(claims, identity)
+        .filter(|(_, claim)| is_left_by_deleted_cluster(claim, identity));
     let mut kept: Vec<_> = kept.collect();
-    kept.sort_by_key(|(_, claim)| Reverse(owned_since(claim)));
-    let mut clusters: Vec<(String, EarlierCluster)> = Vec::new();
+    kept.sort_by_key(|(_, claim)| Reverse(adoption_or_creation_time(claim)));
+    let mut clusters: Vec<(String, DeletedCluster)> = Vec::new();
     for (volumes, claim) in kept {
         let Some(uid) = claim.labels().get(CLUSTER_UID_LABEL).cloned() else { continue };
         match clusters.iter_mut().find(|(name, _)| *name == volumes) {
             Some((_, cluster)) => cluster.claims.push(claim.name_any()),
             None => {
                 let claims = vec![claim.name_any()];
-                clusters.push((volumes, EarlierCluster { uid, claims }));
+                clusters.push((volumes, DeletedCluster { uid, claims }));
             }
         }
     }
@@ -287,7 +293,7 @@ mod tests {
             });
             let set = json!({"metadata": {"name": "demo", "ownerReferences": [owner]}});
             let set: StatefulSet = serde_json::from_value(set).expect("a StatefulSet");
-            check_ownership(&identity, &set, "demo")
+            describe_if_unowned(&identity, &set, "demo")
         };
         assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
         assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");

@@ -17,7 +17,8 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 
 use super::{
-    ClaimView, ContainerExit, DataRetention, PodView, StatefulSetView, VolumeReachability,
+    ClaimView, ContainerExit, DroppedMemberDataRetention, PodView, StatefulSetView,
+    VolumeReachability,
 };
 use crate::{
     api::MAX_CLUSTER_SIZE,
@@ -32,7 +33,7 @@ use crate::{
         seed_pod::{INITIAL_SIZE_LIMIT_ANNOTATION, INITIAL_SPEC_ANNOTATION},
         stateful_set::{
             BACKED_UP_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION, REPLACES_CLUSTER_ANNOTATION,
-            RESTORED_ANNOTATION, RETENTION_BY_PVC,
+            RESTORED_ANNOTATION, RETAINED_OBJECT_PVC,
         },
         tls,
     },
@@ -45,7 +46,7 @@ pub(super) fn pod_views<P: Borrow<Pod>>(
 ) -> BTreeMap<u32, PodView> {
     let is_ours = |it: &Pod| it.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
     let found = (0..=MAX_CLUSTER_SIZE).filter_map(|ordinal| {
-        let it = get_pod(&identity.member(ordinal)).filter(|it| is_ours(it.borrow()))?;
+        let it = get_pod(&identity.member_name(ordinal)).filter(|it| is_ours(it.borrow()))?;
         Some((ordinal, pod_view(it.borrow())))
     });
     found.collect()
@@ -82,9 +83,9 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         last_exit: container.and_then(last_exit),
         template: pod.annotations().get(TEMPLATE_HASH_ANNOTATION).cloned(),
         image: etcd_image(pod.spec.as_ref()),
-        rendering: rendering::version_from_annotations(pod.metadata.annotations.as_ref()),
+        rendering: rendering::annotated_rendering_version(pod.metadata.annotations.as_ref()),
         tls: pod.annotations().get(tls::TLS_MODE_ANNOTATION).map(|it| tls::parse_tls_mode(it)),
-        peers: tls::parse_listeners(pod.annotations().get(tls::PEER_LISTENERS_ANNOTATION)),
+        peers: tls::parse_peer_listeners(pod.annotations().get(tls::PEER_LISTENERS_ANNOTATION)),
         accepted: pod.annotations().get(tls::CA_BUNDLE_ANNOTATION).cloned(),
         misconfigured: false,
         is_served: status
@@ -155,7 +156,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         terminating: claim.metadata.deletion_timestamp.is_some(),
         bound: phase == Some("Bound"),
         requested: requested_size(claim).cloned(),
-        capacity: capacity(claim).cloned(),
+        capacity: pvc_capacity(claim).cloned(),
         volume: claim.spec.as_ref().and_then(|it| it.volume_name.clone()),
         class: claim.spec.as_ref().and_then(|it| it.storage_class_name.clone()),
         // `Lost` means that the PVC's volume no longer exists.
@@ -172,8 +173,8 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         first_seed: claim.annotations().get(INITIAL_SPEC_ANNOTATION).cloned(),
         seed_limit: claim.annotations().get(INITIAL_SIZE_LIMIT_ANNOTATION).cloned(),
         kept: claim.annotations().get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
-            RETENTION_BY_PVC => DataRetention::Claim,
-            _ => DataRetention::Volume,
+            RETAINED_OBJECT_PVC => DroppedMemberDataRetention::Claim,
+            _ => DroppedMemberDataRetention::Volume,
         }),
     }
 }
@@ -187,7 +188,7 @@ pub(super) fn leftover_claim_view(
     ClaimView { owned: !left.owner_references().is_empty(), ..claim_view(left, identity) }
 }
 
-pub(crate) fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+pub(crate) fn pvc_capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }
 
@@ -198,8 +199,8 @@ pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&Quantity>
 
 /// Returns the size below which a PVC cannot shrink: the smaller of its capacity and its request. A pre-provisioned
 /// disk may exceed the request, and a failed expansion may be reverted.
-pub(crate) fn minimum_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
-    Some(quantity::smaller(capacity(claim)?, requested_size(claim)?))
+pub(crate) fn minimum_pvc_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+    Some(quantity::min_quantity(pvc_capacity(claim)?, requested_size(claim)?))
 }
 
 pub(super) fn is_owned_by_cluster(object: &impl Resource, identity: &ClusterIdentity) -> bool {

@@ -19,14 +19,14 @@ impl ClaimView {
 
 /// Finds the pods that cannot be scheduled because of their volume, and records in each PVC's view whether any node can
 /// still mount the volume. Makes no API calls in a healthy cluster.
-pub async fn observe_volume_topology(kube: &Client, observed: &mut Observed) {
+pub async fn observe_volume_reachability(kube: &Client, observed: &mut Observed) {
     for (ordinal, pod) in &observed.pods {
         if is_blocked_by_volume(pod)
             && let Some(claim) = observed.claims.get_mut(ordinal)
             && claim.home == VolumeReachability::Unknown
             && let Some(volume) = &claim.volume
         {
-            claim.home = lookup_volume_topology(kube, volume).await;
+            claim.home = lookup_volume_reachability(kube, volume).await;
         }
     }
 }
@@ -50,7 +50,7 @@ pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
 }
 
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
-pub async fn lookup_volume_topology(kube: &Client, volume: &str) -> VolumeReachability {
+pub async fn lookup_volume_reachability(kube: &Client, volume: &str) -> VolumeReachability {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let volume = match volumes.get_opt(volume).await {
         Ok(Some(volume)) => volume,
@@ -177,7 +177,7 @@ mod tests {
             Ok::<_, Infallible>(Response::new(Body::from(object.to_string().into_bytes())))
         });
         let kube = Client::new(server, "n");
-        assert_eq!(lookup_volume_topology(&kube, "v").await, VolumeReachability::There);
+        assert_eq!(lookup_volume_reachability(&kube, "v").await, VolumeReachability::There);
     }
 
     #[test]

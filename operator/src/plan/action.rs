@@ -148,14 +148,14 @@ pub enum RemovalReason {
 impl Action {
     /// Returns the reason of the Kubernetes event for this action.
     #[must_use]
-    pub fn reason(&self) -> &'static str {
+    pub fn event_reason(&self) -> &'static str {
         match self {
             Self::AddLearner { .. } => "MemberAdded",
             Self::Promote { .. } => "MemberPromoted",
             Self::MoveLeader { .. } | Self::PassLeadership { .. } => "LeaderMoved",
             Self::RemoveMember { .. } | Self::RemoveOther { .. } => "MemberRemoved",
             Self::UpdatePeerUrl { .. } => "PeerURLUpdated",
-            Self::RestartPod { why, .. } => why.reason(),
+            Self::RestartPod { why, .. } => why.event_reason(),
             Self::UpdateImage { .. } => "PodImageUpdated",
             Self::WakeKubelet { .. } => "PodResynced",
             Self::GrowVolume { .. } => "VolumeGrown",
@@ -197,13 +197,13 @@ impl Action {
 impl RestartReason {
     /// Whether the restart can be postponed until the other members are healthy. False for restarts that are repairs.
     #[must_use]
-    pub fn can_wait(self) -> bool {
+    pub fn can_be_postponed(self) -> bool {
         matches!(self, Self::Outdated | Self::Requested | Self::Fenced)
     }
 
     /// Returns the reason of the Kubernetes event for this restart.
     #[must_use]
-    pub fn reason(self) -> &'static str {
+    pub fn event_reason(self) -> &'static str {
         match self {
             Self::Outdated => "OutdatedPodRestarted",
             Self::Requested => "PodRestarted",
@@ -244,7 +244,7 @@ impl fmt::Display for RestartReason {
 }
 
 impl Action {
-    fn fmt_maintenance(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_maintenance_action(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DisarmAlarm { id: 0 } => {
                 f.write_str("disarm the CORRUPT alarm, since all members have the same data")
@@ -265,7 +265,7 @@ impl Action {
                     "disarm the NOSPACE alarm of {id:x}: the database is below its quota again"
                 )
             }
-            _ => f.write_str(self.reason()),
+            _ => f.write_str(self.event_reason()),
         }
     }
 }
@@ -325,7 +325,7 @@ impl fmt::Display for Action {
                  copy of some writes; when it is no longer needed, set its \
                  persistentVolumeReclaimPolicy to Delete"
             ),
-            other => other.fmt_maintenance(f),
+            other => other.fmt_maintenance_action(f),
         }
     }
 }

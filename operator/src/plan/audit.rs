@@ -99,7 +99,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             let forcing = [RestartReason::ForceNewCluster, RestartReason::EarlierMember];
             match &plan.action {
                 Some(Action::RestartPod { why, .. })
-                    if forcing.contains(why) && has_force_new_cluster(observed) => {}
+                    if forcing.contains(why) && is_force_new_cluster_set(observed) => {}
                 Some(action) if is_non_disruptive(observed, action) => {}
                 Some(action) if is_lost_ca_restart(desired, observed, action) => {}
                 Some(action) => findings.push(AuditFinding::Blind(action.to_string())),
@@ -110,16 +110,16 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             let urls = members.iter().flat_map(|m| &m.peer_urls);
             let ordinals: BTreeSet<u32> =
                 urls.filter_map(|url| desired.identity.ordinal_of_url(url)).collect();
-            findings.extend(check_replicas(desired, observed, plan, &ordinals));
+            findings.extend(check_replicas_cover_members(desired, observed, plan, &ordinals));
             findings.extend(check_claim_deletion(plan, &ordinals));
             findings.extend(check_peer_listener(observed, plan));
             findings.extend(check_removal(observed, plan));
-            findings.extend(check_restart(desired, observed, plan));
+            findings.extend(check_restart_keeps_quorum(desired, observed, plan));
             findings.extend(check_rollout(observed, members, plan));
             findings.extend(check_promotion(observed, plan));
             findings.extend(check_external_members(desired, observed, members, plan));
             findings.extend(check_data_loss_evidence(observed, plan));
-            findings.extend(check_data_copies(desired, observed, plan));
+            findings.extend(check_enough_data_copies(desired, observed, plan));
             findings.extend(check_action_during_recovery(desired, observed, members, plan));
         }
     }
@@ -151,14 +151,14 @@ fn is_lost_ca_restart(desired: &Desired, observed: &Observed, action: &Action) -
     is_locked && others.all(|(_, pod)| pod.ready || pod.accepted == desired.accepted)
 }
 
-fn check_replicas(
+fn check_replicas_cover_members(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
     ordinals: &BTreeSet<u32>,
 ) -> Option<AuditFinding> {
     let replicas = plan.replicas.filter(|_| desired.size > 0)?;
-    if replicas == 0 && is_restore_ready(observed) {
+    if replicas == 0 && is_pre_restore_backup_done(observed) {
         return None;
     }
     let ordinal = *ordinals.iter().find(|ordinal| **ordinal >= replicas)?;
@@ -166,7 +166,7 @@ fn check_replicas(
 }
 
 /// Whether an in-place restore is requested for this cluster and its pre-restore backup is done.
-fn is_restore_ready(observed: &Observed) -> bool {
+fn is_pre_restore_backup_done(observed: &Observed) -> bool {
     let view = observed.restore.as_ref();
     view.is_some_and(|view| {
         let replaces = view.source.as_ref().ok().and_then(|it| it.replaces.as_ref());
@@ -199,11 +199,14 @@ fn check_claim_deletion(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<AuditFi
 }
 
 fn sees_leader(observed: &Observed, id: u64) -> bool {
-    observed.report_of(id).is_some_and(|report| report.leader.is_some())
+    observed.report_by_id(id).is_some_and(|report| report.leader.is_some())
 }
 
 /// Returns the number of voters, and how many of them see a leader.
-fn count_voters(observed: &Observed, ids: impl Iterator<Item = u64>) -> (usize, usize) {
+fn count_all_and_healthy_voters(
+    observed: &Observed,
+    ids: impl Iterator<Item = u64>,
+) -> (usize, usize) {
     ids.fold((0, 0), |(all, led), id| (all + 1, led + usize::from(sees_leader(observed, id))))
 }
 
@@ -211,7 +214,7 @@ fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::Promote { id, .. }) = plan.action else { return None };
     let members = observed.membership.members()?;
     let after = members.iter().filter(|m| !m.learner || m.id == id);
-    let (voters, left) = count_voters(observed, after.map(|m| m.id));
+    let (voters, left) = count_all_and_healthy_voters(observed, after.map(|m| m.id));
     (2 * left <= voters).then_some(AuditFinding::Promotion { id, left, voters })
 }
 
@@ -241,11 +244,11 @@ fn check_external_members(
     }
 }
 
-const FORCE_NEW_CLUSTER: &str = "force-new-cluster: true";
+const FORCE_NEW_CLUSTER_SETTING: &str = "force-new-cluster: true";
 
-fn has_force_new_cluster(observed: &Observed) -> bool {
+fn is_force_new_cluster_set(observed: &Observed) -> bool {
     let files = observed.config.iter().flat_map(|files| files.values());
-    files.into_iter().any(|file| file.contains(FORCE_NEW_CLUSTER))
+    files.into_iter().any(|file| file.contains(FORCE_NEW_CLUSTER_SETTING))
 }
 
 fn check_force_new_cluster(
@@ -254,21 +257,21 @@ fn check_force_new_cluster(
     plan: &Plan,
 ) -> Option<AuditFinding> {
     let files = plan.config.as_ref()?;
-    if !files.values().any(|file| file.contains(FORCE_NEW_CLUSTER)) {
+    if !files.values().any(|file| file.contains(FORCE_NEW_CLUSTER_SETTING)) {
         return None;
     }
     let voters = observed.status.members.iter().filter(|m| !m.learner);
     let ids = voters.map(|it| u64::from_str_radix(&it.id, 16).unwrap_or(0));
-    let (all, lead) = count_voters(observed, ids);
+    let (all, lead) = count_all_and_healthy_voters(observed, ids);
     let next = observed.status.recoveries + observed.status.unused_approvals + 1;
     let approval = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
     if observed.membership.members().is_some() {
         Some(AuditFinding::Forced("while the cluster has quorum"))
-    } else if !has_force_new_cluster(observed) && 2 * lead > all {
+    } else if !is_force_new_cluster_set(observed) && 2 * lead > all {
         Some(AuditFinding::Forced("while most members see a leader"))
     } else if files.len() != 1 {
         Some(AuditFinding::Forced("for several members at once"))
-    } else if !has_force_new_cluster(observed)
+    } else if !is_force_new_cluster_set(observed)
         && (approval.is_none() || desired.recovery_token != approval)
     {
         Some(AuditFinding::Forced("without the user's approval"))
@@ -282,12 +285,12 @@ fn check_data_loss_evidence(observed: &Observed, plan: &Plan) -> Option<AuditFin
     else {
         return None;
     };
-    observed.report_of(id)?;
-    (!observed.corruption.is_member_corrupt(id) && has_recorded_volume(observed, ordinal, id))
+    observed.report_by_id(id)?;
+    (!observed.corruption.is_member_corrupt(id) && has_original_pvc(observed, ordinal, id))
         .then_some(AuditFinding::Unproven(id))
 }
 
-fn has_recorded_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
+fn has_original_pvc(observed: &Observed, ordinal: u32, id: u64) -> bool {
     let mut records = observed.status.members.iter();
     let record = records.find(|it| u64::from_str_radix(&it.id, 16) == Ok(id));
     let known = record.and_then(|it| it.volume.as_ref());
@@ -296,17 +299,21 @@ fn has_recorded_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
 }
 
 /// Checks that a working member is removed for replacement only if `spec.size` other voters hold the data.
-fn check_data_copies(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+fn check_enough_data_copies(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<AuditFinding> {
     let Some(Action::RemoveMember {
         id, why: RemovalReason::DataLost(DataLoss::VolumeGoing), ..
     }) = plan.action
     else {
         return None;
     };
-    observed.report_of(id).filter(|leaving| !leaving.learner)?;
+    observed.report_by_id(id).filter(|leaving| !leaving.learner)?;
     let members = observed.membership.members()?.iter();
     let voters = members.filter(|member| !member.learner && member.id != id);
-    let left = voters.filter(|member| observed.report_of(member.id).is_some());
+    let left = voters.filter(|member| observed.report_by_id(member.id).is_some());
     let left = u32::try_from(left.count()).unwrap_or(u32::MAX);
     let wanted = desired.size;
     (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
@@ -340,7 +347,7 @@ fn check_pod_deletion(
     if !pod.running && pod.last_exit.is_none() {
         return None;
     }
-    let name = desired.identity.member(ordinal);
+    let name = desired.identity.member_name(ordinal);
     let members = observed.membership.members();
     let is_member = |id: &str| {
         let id = u64::from_str_radix(id, 16).ok();
@@ -363,7 +370,7 @@ fn check_action_during_recovery(
     let runs = members.iter().any(|member| {
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
         member.name.contains(".recovery-")
-            && ordinal.is_none_or(|it| has_recorded_volume(observed, it, member.id))
+            && ordinal.is_none_or(|it| has_original_pvc(observed, it, member.id))
     });
     let action = plan.action.as_ref().filter(|_| runs)?;
     let harmless = matches!(
@@ -375,7 +382,11 @@ fn check_action_during_recovery(
     (!harmless).then(|| AuditFinding::BesideForced(action.to_string()))
 }
 
-fn check_restart(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
+fn check_restart_keeps_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<AuditFinding> {
     let Some(Action::RestartPod { ordinal, uid, .. }) = &plan.action else { return None };
     if observed.pods.get(ordinal).map(|pod| &pod.uid) != Some(uid) {
         return Some(AuditFinding::UnseenPod(*ordinal));
@@ -430,6 +441,6 @@ fn check_removal(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let members = observed.membership.members()?;
     let removed_votes = members.iter().any(|member| member.id == id && !member.learner);
     let rest = members.iter().filter(|member| !member.learner && member.id != id);
-    let (voters, left) = count_voters(observed, rest.map(|m| m.id));
+    let (voters, left) = count_all_and_healthy_voters(observed, rest.map(|m| m.id));
     (removed_votes && 2 * left <= voters).then_some(AuditFinding::Quorum { id, left, voters })
 }

@@ -32,7 +32,7 @@ impl<'a> Cluster<'a> {
         let (mut members, mut others) = (BTreeMap::new(), Vec::new());
         let is_in_a_pod = |id| observed.reports.values().flatten().any(|it| it.member_id == id);
         let was_ours = |id| {
-            let known = observed.recorded_member(id);
+            let known = observed.member_status_by_id(id);
             known.is_some_and(|it| desired.identity.ordinal_of_name(&it.name).is_some())
         };
         for member in list {
@@ -65,16 +65,18 @@ impl<'a> Cluster<'a> {
     pub(super) fn started_ordinals(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
-            member.has_started() || self.is_seeded(member) || self.is_running(**ordinal)
+            member.has_started()
+                || self.is_voter_with_recorded_volume(member)
+                || self.is_running(**ordinal)
         });
         started.map(|(ordinal, _)| *ordinal).collect()
     }
 
     /// Whether `member` is a voter whose volume is recorded in the status. Such a member has data and may have voted,
     /// even if it is an initial member that etcd still lists as unstarted.
-    pub(super) fn is_seeded(&self, member: &Member) -> bool {
+    pub(super) fn is_voter_with_recorded_volume(&self, member: &Member) -> bool {
         !member.learner
-            && self.observed.recorded_member(member.id).is_some_and(|it| it.volume.is_some())
+            && self.observed.member_status_by_id(member.id).is_some_and(|it| it.volume.is_some())
     }
 
     /// Whether the member's pod is running and has passed its startup probe, which shows that it has joined.
@@ -112,7 +114,7 @@ impl<'a> Cluster<'a> {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         let other = self.others.iter().find(|it| it.id == id);
         match (found, other) {
-            (Some((ordinal, _)), _) => self.desired.identity.member(*ordinal),
+            (Some((ordinal, _)), _) => self.desired.identity.member_name(*ordinal),
             (None, Some(other)) => {
                 self.desired.identity.external_member_name(other.id, &other.name)
             }
@@ -131,7 +133,7 @@ impl<'a> Cluster<'a> {
 
     pub(super) fn unhealthy_reason(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
-        match (self.observed.report_of(id), found) {
+        match (self.observed.report_by_id(id), found) {
             (Some(_), _) if self.observed.corruption.is_member_corrupt(id) => {
                 "its data differs from that of the other members".to_owned()
             }

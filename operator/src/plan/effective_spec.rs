@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     api::version::EtcdVersion,
-    etcd::MemberReport,
+    etcd::MemberStatusResponse,
     observe::{Observed, PodView},
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
 };
@@ -33,8 +33,8 @@ pub(crate) enum EffectiveSpec {
 }
 
 pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
-    let is_outside_window = maintenance::is_outside_window(desired, now);
-    let held = running_release(desired, observed).filter(|running| {
+    let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
+    let held = release_before_version_change(desired, observed).filter(|running| {
         is_outside_window || awaits_upgrade_backup(desired, observed, running.version)
     });
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
@@ -47,12 +47,16 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
 
 /// Whether the StatefulSet's pod template is left unchanged instead of being rendered from `desired`. Also true if only
 /// the etcd version must wait ([`EffectiveSpec::PendingOn`]): the controller then plans again with the old version.
-pub(super) fn keeps_template(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+pub(super) fn keeps_current_pod_template(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
     choose_spec(desired, observed, now) != EffectiveSpec::Pending
 }
 
 /// Returns the members' current etcd release, if the spec names a different release that no member runs yet.
-fn running_release(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
+fn release_before_version_change(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
     let (versions, target) = (recorded_versions(desired, observed), desired.version);
     let version = versions.iter().copied().max()?;
     // The spec names an earlier minor release here only once etcd has prepared the databases for it.
@@ -119,27 +123,28 @@ fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool 
     let is_broken = |(ordinal, pod): (&u32, &PodView)| {
         !pod.terminating
             && !fence::is_config_fenced(desired, observed, *ordinal)
-            && (cannot_start(pod, now) || is_stuck_unready(desired, observed, *ordinal, now))
+            && (is_pod_unable_to_start(pod, now)
+                || is_stuck_unready(desired, observed, *ordinal, now))
     };
     // The repair of a full database is a larger quota.
-    observed.all_reports().any(MemberReport::has_space_alarm)
+    observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         || lost_ca::has_member_with_lost_ca(observed)
         || observed.pods.iter().any(is_broken)
 }
 
 /// Whether the pod has failed to be scheduled or to start in time. False if it lost its data: no spec edit fixes that.
-fn cannot_start(pod: &PodView, now: Timestamp) -> bool {
+fn is_pod_unable_to_start(pod: &PodView, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&problem);
     let is_late = pod.created.is_some_and(|it| now.duration_since(it) >= POD_START_TIMEOUT);
-    let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|cause| cause.tell_of_a_loss());
+    let has_lost_data = data_loss::last_exit_cause(pod).is_some_and(|cause| cause.is_data_loss());
     !pod.running && is_late && !is_starting && !has_lost_data
 }
 
 /// Whether a voter runs but has never become ready, although the cluster has quorum. A bad spec edit typically stalls a
 /// rollout in this state.
 fn is_stuck_unready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
-    let name = desired.identity.member(ordinal);
+    let name = desired.identity.member_name(ordinal);
     let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
     let is_late = |since| now.duration_since(since) >= POD_START_TIMEOUT;
     let is_as_expected = |(other, pod): (&u32, &PodView)| {

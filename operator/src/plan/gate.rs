@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    cluster::quorum::quorum,
-    etcd::{Member, MemberReport},
+    cluster::quorum::quorum_size,
+    etcd::{Member, MemberStatusResponse},
     observe::Observed,
 };
 
@@ -38,11 +38,12 @@ impl Gate {
         let staying = serving_members(observed);
         let ids = members.iter().filter(|member| !member.learner).map(|member| member.id);
         let is_healthy = |id: u64| {
-            observed.report_of(id).is_some_and(|report| agrees_on_leader(report, leader))
+            observed.report_by_id(id).is_some_and(|report| agrees_on_leader(report, leader))
                 && staying.contains(&id)
                 && !observed.corruption.is_member_corrupt(id)
         };
-        let sees_leader = |id: &u64| observed.report_of(*id).is_some_and(|it| it.leader.is_some());
+        let sees_leader =
+            |id: &u64| observed.report_by_id(*id).is_some_and(|it| it.leader.is_some());
         let voters = ids.clone().map(|id| (id, is_healthy(id))).collect();
         Self { voters, with_leader: ids.filter(sees_leader).collect() }
     }
@@ -69,7 +70,7 @@ impl Gate {
     /// Whether a majority of the voters is healthy.
     #[must_use]
     pub fn has_quorum(&self) -> bool {
-        self.healthy_count() >= quorum(self.voter_count())
+        self.healthy_count() >= quorum_size(self.voter_count())
     }
 
     /// Checks that this member can be removed.
@@ -131,7 +132,7 @@ impl Gate {
     }
 
     fn check_quorum(healthy: usize, voters: usize) -> Result<(), QuorumError> {
-        let needed = quorum(voters);
+        let needed = quorum_size(voters);
         if voters > 0 && healthy >= needed {
             Ok(())
         } else {
@@ -145,7 +146,7 @@ impl Gate {
 /// This alone does not make a voter healthy; it must also serve reads (see `serving_members`). After a partition heals,
 /// a voter may receive heartbeats while its own messages wait for a TCP retransmission (seen for 14 s on 3.5.21). A
 /// `NOSPACE` alarm is ignored, because every member reports it.
-fn agrees_on_leader(report: &MemberReport, leader: Option<u64>) -> bool {
+fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }
 

@@ -35,18 +35,21 @@ pub use gate::{Gate, QuorumError};
 use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
 pub(crate) use membership::{
-    deleted_claim::member_on_deleted_claim, evacuate::wait_on_deleted_claim, grow::LEARNER_TIMEOUT,
+    deleted_claim::member_on_deleted_claim, evacuate::deleted_pvc_wait_reason,
+    grow::LEARNER_TIMEOUT,
 };
 use outcome::RuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
-pub(crate) use pods::{maintenance::is_window_closed, rollout::is_rendered_by_newer_operator};
+pub(crate) use pods::{
+    maintenance::must_defer_maintenance, rollout::is_rendered_by_newer_operator,
+};
 pub use precondition::Precondition;
-pub(crate) use recovery::approval::{highest_commit_index, is_approval_expired};
+pub(crate) use recovery::approval::{highest_commit_index, is_recovery_approval_expired};
 pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
 pub(crate) use restore::{
-    abort::is_reverting,
+    abort::is_restore_being_aborted,
     in_place::{restore_precondition, restored_cluster_id},
 };
 pub use rules::rule_names;
@@ -58,9 +61,9 @@ pub use task::{BackupReason, Task};
 pub use waiting::Waiting;
 
 pub use crate::compat::plan::*;
-pub use crate::{cluster::quorum::quorum, resources::seed_pod::InitialCluster};
+pub use crate::{cluster::quorum::quorum_size, resources::seed_pod::InitialCluster};
 use crate::{
-    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberReport},
+    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
     observe::{Membership, Observed},
     resources::member_config,
     validate::Desired,
@@ -114,7 +117,7 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let mut tasks = backups::backup_tasks(desired, observed, &plan, now);
     let refresh = bootstrap::refresh_bootstrap_config(desired, observed, now);
     tasks.extend(refresh.or_else(|| recovery::recover::refresh_survivor_config(desired, observed)));
-    let keeps_template = effective_spec::keeps_template(desired, observed, now);
+    let keeps_template = effective_spec::keeps_current_pod_template(desired, observed, now);
     let mut plan = Plan { tasks, keeps_template, ..plan };
     if let (true, Some(live)) = (keeps_template, &observed.config) {
         // Pods with the old template must keep getting settings that work with it.
@@ -151,13 +154,13 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         Some(plan) => {
             with_pod_repairs(plan, desired, observed, now).with_rule(names::RESTORE_IN_PLACE)
         }
-        None => match membership::evacuate::interim_desired_state(desired, observed) {
+        None => match membership::evacuate::desired_before_scale_to_zero(desired, observed) {
             Some(first) => plan_by_membership(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
     };
     if plan.waiting.as_ref().is_some_and(Waiting::awaits_pod) {
-        plan.waiting = pod_creation_rejected(desired, observed).or(plan.waiting);
+        plan.waiting = pod_rejection_wait_reason(desired, observed).or(plan.waiting);
     }
     plan
 }
@@ -169,13 +172,13 @@ fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Tim
     if !is_idle || observed.membership.members().is_some() {
         return plan;
     }
-    plan.with_action(rules::repair_without_quorum(desired, observed, now))
+    plan.with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
 }
 
 /// Plans normal operation. If an in-place restore is pending, its reason for waiting takes precedence.
 fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_by_membership(desired, observed, now);
-    match restore::in_place::pending_reason(desired, observed) {
+    match restore::in_place::pending_restore_wait_reason(desired, observed) {
         Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(names::RESTORE_IN_PLACE),
         None => plan,
     }
@@ -196,7 +199,7 @@ fn plan_by_membership(desired: &Desired, observed: &Observed, now: Timestamp) ->
 /// Plans for a cluster whose membership cannot be read without etcd credentials. Only Kubernetes-side repairs are made.
 fn plan_login_required(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     Plan::wait(Waiting::LoginRequired)
-        .with_action(rules::repair_without_quorum(desired, observed, now))
+        .with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
 }
 
 /// Plans for a cluster without quorum. If that yields no action, falls back to a repair that needs no quorum.
@@ -204,8 +207,8 @@ fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, w
     let mut plan = plan_unknown_membership(desired, observed, now, why);
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
-    let guarded =
-        planned.map(|action| membership::evacuate::guard_deleted_claim(desired, observed, action));
+    let guarded = planned
+        .map(|action| membership::evacuate::block_data_losing_restart(desired, observed, action));
     if let Some(ordinal) = ordinal.filter(|_| matches!(guarded, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
@@ -214,7 +217,7 @@ fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, w
     }
     match guarded {
         Some(Ok(action)) => Plan { action: Some(action), ..plan },
-        _ => plan.with_action(rules::repair_without_quorum(desired, observed, now)),
+        _ => plan.with_action_and_rule(rules::repair_without_quorum(desired, observed, now)),
     }
 }
 
@@ -228,8 +231,7 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::with_first_start_reason(plan, desired, observed)
-            .with_rule(names::RECOVER);
+        return bootstrap::report_as_first_start(plan, desired, observed).with_rule(names::RECOVER);
     }
     if desired.size > 0
         && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)
@@ -242,7 +244,7 @@ fn plan_unknown_membership(
         return plan.with_rule(names::BEGIN);
     }
     if desired.size > 0
-        && (observed.restore.is_some() || bootstrap::restored_backup(observed).is_some())
+        && (observed.restore.is_some() || bootstrap::restored_backup_name(observed).is_some())
     {
         return restore::plan(desired, observed, now).with_rule(names::BEGIN);
     }
@@ -250,7 +252,7 @@ fn plan_unknown_membership(
         return bootstrap::plan(desired, observed, now).with_rule(names::BEGIN);
     }
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
-    let live = observed.replicas();
+    let live = observed.stateful_set_replicas();
     if live > 0 && observed.has_external_voters(&desired.identity) {
         // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
         // one.
@@ -280,7 +282,7 @@ fn plan_known_membership(
     if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
-    if membership::external_members::were_bootstrapped_again(observed, members) {
+    if membership::external_members::have_externals_rebootstrapped(observed, members) {
         let why = "the external members do not list this cluster's members and have less data: they \
              were probably bootstrapped again without their volumes; stop them, or point clients \
              at this cluster";
@@ -313,7 +315,7 @@ fn plan_known_membership(
         config: Some(files()),
         replicas: Some(cluster.required_replicas()),
         protected_voters: match observed.status.guest
-            && membership::external_members::have_own_quorum(&cluster)
+            && membership::external_members::do_externals_have_quorum(&cluster)
         {
             // The external members keep quorum without ours.
             true => 1,
@@ -326,22 +328,24 @@ fn plan_known_membership(
     match step {
         RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
         RuleOutcome::Wait(waiting) => {
-            plan.approvals
-                .extend(membership::external_removal::offered_removal(&cluster, &waiting));
+            plan.approvals.extend(membership::external_removal::suggested_removal_approval(
+                &cluster, &waiting,
+            ));
             plan.waiting = Some(waiting);
         }
         RuleOutcome::Settled => {}
     }
     plan.waiting = membership::evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
-    plan.with_action(rules::grow_volumes(desired, observed))
+    plan.with_action_and_rule(rules::grow_volumes(desired, observed))
 }
 
 /// Plans for a member with an unexpected or duplicate peer URL. The membership is left unchanged, and the members keep
 /// their pods.
 fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
     let pod_of = |id| {
-        let runs =
-            |answer: &Result<MemberReport, _>| answer.as_ref().is_ok_and(|it| it.member_id == id);
+        let runs = |answer: &Result<MemberStatusResponse, _>| {
+            answer.as_ref().is_ok_and(|it| it.member_id == id)
+        };
         let found = observed.reports.iter().find(|(_, answer)| runs(answer));
         found.map(|(ordinal, _)| *ordinal)
     };
@@ -349,7 +353,7 @@ fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[
         let by_address = desired.identity.ordinal_of_member(&member.peer_urls);
         by_address.or_else(|| pod_of(member.id))
     });
-    let live = observed.replicas();
+    let live = observed.stateful_set_replicas();
     let pods = ours.max().map_or(0, |highest| highest + 1).max(live);
     Plan {
         replicas: (desired.size > 0).then_some(pods),
@@ -368,14 +372,14 @@ fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     observed.pods.iter().find_map(|(ordinal, pod)| {
         pod.trouble.as_ref()?;
         let (member, why) =
-            (desired.identity.member(*ordinal), observed.unresponsive_reason(*ordinal));
+            (desired.identity.member_name(*ordinal), observed.unresponsive_reason(*ordinal));
         Some(format!("{member}: {why}"))
     })
 }
 
-fn pod_creation_rejected(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+fn pod_rejection_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let (ordinal, why) = observed.refused_pods.first_key_value()?;
-    let what = format!("create Pod {}", desired.identity.member(*ordinal));
+    let what = format!("create Pod {}", desired.identity.member_name(*ordinal));
     Some(Waiting::KubernetesRefuses { what, why: why.clone() })
 }
 
@@ -389,7 +393,7 @@ impl Plan {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }
 
-    fn with_action(self, decided: Option<(Action, &'static str)>) -> Self {
+    fn with_action_and_rule(self, decided: Option<(Action, &'static str)>) -> Self {
         match decided {
             Some((action, rule)) => Self { action: Some(action), rule: Some(rule), ..self },
             None => self,

@@ -64,7 +64,7 @@ impl Plan {
         desired: &Desired,
         observed: &Observed,
     ) -> Option<Precondition> {
-        let runs = observed.replicas() > 0;
+        let runs = observed.stateful_set_replicas() > 0;
         match (self.replicas, desired.size) {
             (Some(0), 0) => runs.then_some(Precondition::MayStop),
             (Some(0), _) => Some(Precondition::MakesRoom),
@@ -116,7 +116,7 @@ fn restart_preconditions(
     why: RestartReason,
     observed: &Observed,
 ) -> Vec<Option<Precondition>> {
-    let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_wait());
+    let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_be_postponed());
     let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);

@@ -19,13 +19,13 @@ use super::{
 use crate::{observe::Observed, validate::Desired};
 
 /// A planner rule that runs while the membership is known.
-type QuorumRule = fn(&Cluster<'_>, Timestamp) -> RuleOutcome;
+type RuleWithQuorum = fn(&Cluster<'_>, Timestamp) -> RuleOutcome;
 /// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
-type NoQuorumRule = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
+type RuleWithoutQuorum = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 
 /// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
 /// membership is stable, rolling restarts and defragmentation.
-const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
+const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
     (
         "restart pods that their members cannot use",
         replace::restart_unusable_pod,
@@ -33,8 +33,8 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "restart pods that are in the way of a member's",
-        |cluster, _| to_outcome(blocking_pod::restart_blocking_pod(cluster)),
-        Some(|desired, observed, _| blocking_pod::restart_without_quorum(desired, observed)),
+        |cluster, _| action_to_rule_outcome(blocking_pod::restart_blocking_pod(cluster)),
+        Some(|desired, observed, _| blocking_pod::unblock_pods_without_quorum(desired, observed)),
     ),
     (
         "restart members that are outdated and of no use",
@@ -43,35 +43,53 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
     ),
     (
         "restart members that trust nobody who signs",
-        |cluster, _| to_outcome(lost_ca::restart_next_member(cluster.desired, cluster.observed)),
-        Some(|desired, observed, _| lost_ca::restart_next_member(desired, observed)),
+        |cluster, _| {
+            action_to_rule_outcome(lost_ca::restart_member_with_lost_ca(
+                cluster.desired,
+                cluster.observed,
+            ))
+        },
+        Some(|desired, observed, _| lost_ca::restart_member_with_lost_ca(desired, observed)),
     ),
     (
         "spare members the back-off of their container",
         |cluster, now| {
-            to_outcome(crash_backoff::skip_backoff(cluster.desired, cluster.observed, now))
+            action_to_rule_outcome(crash_backoff::skip_backoff(
+                cluster.desired,
+                cluster.observed,
+                now,
+            ))
         },
         Some(crash_backoff::skip_backoff),
     ),
     (
         "start members that were stopped on demand",
-        |cluster, _| to_outcome(fence::restart_unfenced(cluster.desired, cluster.observed)),
-        Some(|desired, observed, _| fence::restart_unfenced(desired, observed)),
+        |cluster, _| {
+            action_to_rule_outcome(fence::restart_unfenced_member(
+                cluster.desired,
+                cluster.observed,
+            ))
+        },
+        Some(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
     ),
     (
         "have the kubelet look at a pod again",
-        |cluster, now| to_outcome(crash_backoff::resync_stuck_pod(cluster.observed, now)),
+        |cluster, now| {
+            action_to_rule_outcome(crash_backoff::resync_stuck_pod(cluster.observed, now))
+        },
         Some(|_, observed, now| crash_backoff::resync_stuck_pod(observed, now)),
     ),
     (
         "end a wait of new members for each other",
-        |cluster, now| to_outcome(startup_deadlock::break_deadlock(cluster, now)),
+        |cluster, now| action_to_rule_outcome(startup_deadlock::break_deadlock(cluster, now)),
         None,
     ),
     (
         "restart members that have lost touch with the others",
-        |cluster, now| to_outcome(isolated_member::restart_isolated_voter(cluster, now)),
-        Some(isolated_member::restart_without_quorum),
+        |cluster, now| {
+            action_to_rule_outcome(isolated_member::restart_isolated_voter(cluster, now))
+        },
+        Some(isolated_member::restart_isolated_without_quorum),
     ),
     ("promote learners", grow::reconcile_learners, None),
     ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
@@ -82,7 +100,11 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
         None,
     ),
     ("change how members reach each other", |cluster, _| peer_urls::update_peer_url(cluster), None),
-    ("replace members whose volume is going", |cluster, _| evacuate::evacuate(cluster), None),
+    (
+        "replace members whose volume is going",
+        |cluster, _| evacuate::replace_member_on_deleted_pvc(cluster),
+        None,
+    ),
     ("add members", |cluster, _| grow::add_next_member(cluster), None),
     ("remove members", shrink::remove_surplus_member, None),
     (
@@ -90,7 +112,7 @@ const RULES: [(&str, QuorumRule, Option<NoQuorumRule>); 23] = [
         |cluster, _| external_members::remove_approved_member(cluster),
         None,
     ),
-    ("stop members on demand", |cluster, _| fence::stop_next_member(cluster), None),
+    ("stop members on demand", |cluster, _| fence::stop_next_fenced_member(cluster), None),
     ("restart outdated members", rollout::restart_next_outdated_member, None),
     ("prepare databases for an earlier release", downgrade::prepare_downgrade, None),
     ("make room in databases", defragment::reclaim_space, None),
@@ -106,7 +128,7 @@ pub fn rule_names() -> impl Iterator<Item = &'static str> {
     OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
 }
 
-fn to_outcome(action: Option<Action>) -> RuleOutcome {
+fn action_to_rule_outcome(action: Option<Action>) -> RuleOutcome {
     action.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
 
@@ -116,7 +138,7 @@ pub(super) fn next_step(
     now: Timestamp,
 ) -> (RuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let guard = |action| evacuate::guard_deleted_claim(desired, observed, action);
+    let guard = |action| evacuate::block_data_losing_restart(desired, observed, action);
     match recover::finish_recovery(cluster, now) {
         RuleOutcome::Settled => {}
         RuleOutcome::Act(action) => {
@@ -157,7 +179,9 @@ pub(super) fn repair_without_quorum(
     let mut rules = RULES.into_iter().filter_map(|(name, _, unknown)| Some((name, unknown?)));
     let found = rules.find_map(|(name, rule)| {
         let action = rule(desired, observed, now)?;
-        evacuate::guard_deleted_claim(desired, observed, action).ok().map(|action| (action, name))
+        evacuate::block_data_losing_restart(desired, observed, action)
+            .ok()
+            .map(|action| (action, name))
     });
     found.or_else(|| grow_volumes(desired, observed))
 }
@@ -175,8 +199,9 @@ fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     let why = desired.refused.clone();
     let version = version.or(why.map(|why| Waiting::SpecRefused { why }));
     let unowned = || observed.strangers.first().cloned().map(Waiting::NotOurs);
-    let waiting =
-        version.or_else(|| volumes::check_storage_change(desired, observed)).or_else(unowned);
+    let waiting = version
+        .or_else(|| volumes::reject_unsupported_storage_edit(desired, observed))
+        .or_else(unowned);
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 

@@ -15,7 +15,7 @@ use crate::{
     },
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
     etcd::LOGIN_REQUIRED_MESSAGE,
-    observe::{EarlierCluster, UnownedObject},
+    observe::{DeletedCluster, UnownedObject},
 };
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
@@ -116,8 +116,8 @@ pub enum Waiting {
     EarlierCluster {
         name: String,
         namespace: String,
-        earlier: EarlierCluster,
-        others: Vec<EarlierCluster>,
+        earlier: DeletedCluster,
+        others: Vec<DeletedCluster>,
         size: u32,
     },
     /// The user chose to adopt the volumes of an earlier cluster, and the adoption is not complete.
@@ -196,12 +196,12 @@ impl Waiting {
                 Start,
                 message!(
                     "{answering} of {wanted} initial members are responding{}",
-                    parenthesized(trouble)
+                    parenthesized_suffix(trouble)
                 ),
             ),
             Self::Restoring { trouble, fault } => {
                 let what = if *fault { RESTORE_FAULT_MESSAGE } else { RESTORING_MESSAGE };
-                ("Restoring", fault_if(fault), message!("{what}{}", parenthesized(trouble)))
+                ("Restoring", fault_if(fault), message!("{what}{}", parenthesized_suffix(trouble)))
             }
             Self::RestorePending { why, fault } => (
                 "RestorePending",
@@ -214,7 +214,7 @@ impl Waiting {
                 message!(
                     "no majority of members is responding, so the operator makes no changes \
                      until quorum returns: {why}{}{}",
-                    parenthesized(trouble),
+                    parenthesized_suffix(trouble),
                     advice.as_ref().map_or_else(String::new, |advice| format!("; {advice}"))
                 ),
             ),
@@ -226,13 +226,13 @@ impl Waiting {
                 Fault,
                 message!(
                     "recovering lost quorum from {member}, as requested by the annotation{}",
-                    parenthesized(trouble)
+                    parenthesized_suffix(trouble)
                 ),
             ),
             Self::LearnerStarting { member, trouble } => (
                 "LearnerStarting",
                 Start,
-                message!("learner {member} has not started yet{}", parenthesized(trouble)),
+                message!("learner {member} has not started yet{}", parenthesized_suffix(trouble)),
             ),
             Self::LearnerBehind { member, entries } => {
                 let entries = round_to_leading_digit(*entries);
@@ -291,7 +291,9 @@ impl Waiting {
                 Step,
                 message!("{member} will be defragmented once {why}"),
             ),
-            Self::VersionRefused(refused) => (refused.reason(), Refused, message!("{refused}")),
+            Self::VersionRefused(refused) => {
+                (refused.condition_reason(), Refused, message!("{refused}"))
+            }
             Self::SpecRefused { why } => ("InvalidSpec", Refused, message!("{why}")),
             Self::VolumeShrinkRefused { wanted, has } => (
                 "VolumeShrinkRefused",
@@ -455,7 +457,7 @@ impl fmt::Display for Waiting {
     }
 }
 
-fn parenthesized(trouble: &Option<String>) -> String {
+fn parenthesized_suffix(trouble: &Option<String>) -> String {
     trouble.as_ref().map_or_else(String::new, |trouble| format!(" ({trouble})"))
 }
 
@@ -464,15 +466,15 @@ pub(super) fn describe_rollout(change: Option<&(String, String)>) -> String {
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let verb = if read(to) < read(from) { "downgrading" } else { "upgrading" };
     let caution = read(to).and_then(EtcdVersion::known_issue_warning).map(str::to_owned);
-    format!("{verb} from {from} to {to}{}", parenthesized(&caution))
+    format!("{verb} from {from} to {to}{}", parenthesized_suffix(&caution))
 }
 
 /// Returns the message that asks the user to adopt the volumes of an earlier cluster or to start without them.
 fn earlier_volumes_message(
     name: &str,
     namespace: &str,
-    EarlierCluster { uid, claims }: &EarlierCluster,
-    others: &[EarlierCluster],
+    DeletedCluster { uid, claims }: &DeletedCluster,
+    others: &[DeletedCluster],
     size: u32,
 ) -> String {
     let all = claims.len();
@@ -481,7 +483,7 @@ fn earlier_volumes_message(
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
-    let others = others.iter().map(|EarlierCluster { uid, claims }| {
+    let others = others.iter().map(|DeletedCluster { uid, claims }| {
         let claims = claims.join(", ");
         format!("; volumes of an even earlier cluster with the UID {uid} also exist ({claims})")
     });

@@ -9,12 +9,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use super::{AVAILABLE, DEGRADED, PROGRESSING, READY, external_members, truncate_to_seconds};
 use crate::{
     api::{
-        BACKED_UP, BOOTSTRAPPING, CERTIFICATES_VALID, Defragmentation, JOINING, MOVED_OUT,
-        PAUSED_ANNOTATION, Phase, QUORUM_LOST, RESTORE_REJECTED, RESTORING, RESUMING, STOPPED,
+        BACKED_UP, CERTIFICATES_VALID, Defragmentation, PAUSED_ANNOTATION, Phase,
+        REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST,
+        REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
     },
     backup,
-    etcd::{MemberReport, exit_cause::ExitCause},
-    execute::{DeferReason, Outcome},
+    etcd::{MemberStatusResponse, exit_cause::ExitCause},
+    execute::{ActionOutcome, DeferReason},
     k8s::quantity,
     observe::{CorruptionVerdict, Membership, Observed, PodView},
     plan,
@@ -30,7 +31,7 @@ pub(super) fn compute_conditions(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    outcome: &Outcome,
+    outcome: &ActionOutcome,
     gate: &Gate,
     phase: Phase,
     now: Timestamp,
@@ -86,13 +87,13 @@ fn rejected_change_reason(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    outcome: &Outcome,
+    outcome: &ActionOutcome,
     now: Timestamp,
 ) -> Option<(&'static str, String)> {
     if let Some(why) = plan::restore::request::rejection_message(desired, observed, now) {
-        return Some((RESTORE_REJECTED, why));
+        return Some((REASON_RESTORE_REJECTED, why));
     }
-    if let Outcome::NotNow { why: why @ DeferReason::VolumeNotGrown(_), .. } = outcome {
+    if let ActionOutcome::NotNow { why: why @ DeferReason::VolumeNotGrown(_), .. } = outcome {
         return Some((why.label(), why.to_string()));
     }
     let describe = |waiting: &Waiting| (waiting.reason(), waiting.to_string());
@@ -105,7 +106,7 @@ fn rejected_change_reason(
 
 /// Returns the condition reason and message while a member whose PVC was deleted waits for its replacement.
 fn deleted_claim_reason(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
-    let waiting = plan::wait_on_deleted_claim(desired, observed)?;
+    let waiting = plan::deleted_pvc_wait_reason(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
 }
 
@@ -152,7 +153,7 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
 
 /// Whether the cluster counts as stopped. `spec.size` must be 0, and no member may have its data on a deleted PVC. If
 /// there are external voters, all managed pods must also be gone.
-fn is_stopped(desired: &Desired, observed: &Observed) -> bool {
+fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
     desired.size == 0 && plan::member_on_deleted_claim(desired, observed).is_none() && !leaves
@@ -168,7 +169,7 @@ fn available_condition(
     if desired.deleting {
         return new_condition(AVAILABLE, false, "Deleting", "the cluster is being deleted");
     }
-    if is_stopped(desired, observed) {
+    if is_cluster_stopped(desired, observed) {
         // Members that were stopped without quorum are still in the membership.
         let have_left = observed.membership.is_quorum_confirmed()
             || observed.recorded_external_members(&desired.identity).count()
@@ -180,7 +181,7 @@ fn available_condition(
                 "size is 0: the managed members have left, and external members serve the \
                  cluster: {endpoints}"
             );
-            return new_condition(AVAILABLE, false, MOVED_OUT, message);
+            return new_condition(AVAILABLE, false, REASON_MOVED_OUT, message);
         }
         let mut claims = observed.claims.values();
         let has_data = claims.any(|claim| !claim.terminating) || observed.status.members.is_empty();
@@ -189,14 +190,14 @@ fn available_condition(
         } else {
             "size is 0, and the PVCs are gone: the data is lost unless there is a backup"
         };
-        return new_condition(AVAILABLE, false, STOPPED, message);
+        return new_condition(AVAILABLE, false, REASON_STOPPED, message);
     }
     if external_members::has_external_voters(desired, observed)
         && external_members::managed_voter_counts(desired, observed, gate).1 == 0
     {
         let message = "the managed members are not voters yet and serve no requests; only the external \
              members do";
-        return new_condition(AVAILABLE, false, JOINING, message);
+        return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
     match &observed.membership {
         // The membership is known because a majority has just confirmed a read.
@@ -211,11 +212,13 @@ fn available_condition(
         }
         Membership::Unknown { .. } | Membership::NotAsked => {
             let reason = match observed.status.cluster_id {
-                Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => RESTORING,
-                Some(_) if is_first_start(observed, plan) => BOOTSTRAPPING,
-                Some(_) if is_resuming(observed, now) => RESUMING,
-                Some(_) => QUORUM_LOST,
-                None => BOOTSTRAPPING,
+                Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => {
+                    REASON_RESTORING
+                }
+                Some(_) if is_first_start(observed, plan) => REASON_BOOTSTRAPPING,
+                Some(_) if is_scaling_up_from_zero(observed, now) => REASON_RESUMING,
+                Some(_) => REASON_QUORUM_LOST,
+                None => REASON_BOOTSTRAPPING,
             };
             let message = match plan.waiting.as_ref() {
                 Some(waiting) => waiting.to_string(),
@@ -235,10 +238,11 @@ fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
 
 /// Whether the cluster is scaling up from 0 and its pods are younger than `MEMBER_START_TIMEOUT`. Quorum is not
 /// reported as lost until then.
-fn is_resuming(observed: &Observed, now: Timestamp) -> bool {
+fn is_scaling_up_from_zero(observed: &Observed, now: Timestamp) -> bool {
     let mut conditions = observed.status.conditions.iter();
-    let stopped = conditions
-        .any(|it| it.type_ == AVAILABLE && [STOPPED, RESUMING].contains(&it.reason.as_str()));
+    let stopped = conditions.any(|it| {
+        it.type_ == AVAILABLE && [REASON_STOPPED, REASON_RESUMING].contains(&it.reason.as_str())
+    });
     let mut created = observed.pods.values().filter_map(|pod| pod.created);
     stopped && created.all(|it| now.duration_since(it) < MEMBER_START_TIMEOUT)
 }
@@ -247,12 +251,12 @@ fn is_resuming(observed: &Observed, now: Timestamp) -> bool {
 fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
     let mut reports = observed.reports.iter();
     let (ordinal, _) =
-        reports.find(|(_, report)| report.iter().any(MemberReport::has_space_alarm))?;
-    let member = desired.identity.member(*ordinal);
-    let quota = desired.options.quota_bytes() >> 20;
-    let advice = desired.defaults.raise_quota_advice();
+        reports.find(|(_, report)| report.iter().any(MemberStatusResponse::has_nospace_alarm))?;
+    let member = desired.identity.member_name(*ordinal);
+    let quota = desired.options.effective_quota_bytes() >> 20;
+    let advice = desired.defaults.advice_for_raising_quota();
     let rest = match desired.defragmentation {
-        Defragmentation::Automatic if desired.version.defragments_safely() => {
+        Defragmentation::Automatic if desired.version.is_defragmentation_safe() => {
             "the operator defragments members and disarms the alarm"
         }
         Defragmentation::Automatic => {
@@ -270,21 +274,23 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
 const COMPACT_COMMAND: &str =
     "etcdctl compact $(etcdctl get . --count-only -w fields | awk '/Revision/ {print $3}')";
 
-fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &Outcome) -> Condition {
+fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome) -> Condition {
     if desired.paused && !desired.deleting {
         return paused_condition(plan);
     }
     match (outcome, &plan.waiting) {
-        (Outcome::NotNow { action, why }, _) => {
+        (ActionOutcome::NotNow { action, why }, _) => {
             new_condition(PROGRESSING, true, why.label(), format!("trying to {action}: {why}"))
         }
-        (Outcome::Done(action), _) => {
-            new_condition(PROGRESSING, true, action.reason(), action.to_string())
+        (ActionOutcome::Done(action), _) => {
+            new_condition(PROGRESSING, true, action.event_reason(), action.to_string())
         }
-        (Outcome::Nothing, Some(waiting)) => condition_from_waiting(PROGRESSING, true, waiting),
-        (Outcome::Nothing, None) => match &plan.action {
+        (ActionOutcome::Nothing, Some(waiting)) => {
+            condition_from_waiting(PROGRESSING, true, waiting)
+        }
+        (ActionOutcome::Nothing, None) => match &plan.action {
             Some(next) => {
-                new_condition(PROGRESSING, true, next.reason(), format!("about to {next}"))
+                new_condition(PROGRESSING, true, next.event_reason(), format!("about to {next}"))
             }
             None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
         },
@@ -307,11 +313,11 @@ fn degraded_condition(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    outcome: &Outcome,
+    outcome: &ActionOutcome,
     gate: &Gate,
     now: Timestamp,
 ) -> Condition {
-    if desired.deleting || is_stopped(desired, observed) {
+    if desired.deleting || is_cluster_stopped(desired, observed) {
         let message = "the cluster is scaled to 0 or being deleted";
         return new_condition(DEGRADED, false, "UpToDate", message);
     }
@@ -322,19 +328,19 @@ fn degraded_condition(
         return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE);
     }
     if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
-        return bootstrap_condition(observed, plan, now);
+        return degraded_during_bootstrap(observed, plan, now);
     }
     let unhealthy = gate.unhealthy_voters().count();
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
     let only_unhealthy = fault.is_none_or(Waiting::awaits_pod);
-    if unhealthy > 0 && only_unhealthy && are_initial_pods_new(observed, now) {
+    if unhealthy > 0 && only_unhealthy && is_in_startup_grace_period(observed, now) {
         let message = format!("{unhealthy} of {} initial members are starting", gate.voter_count());
         return new_condition(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {
         return condition_from_waiting(DEGRADED, true, waiting);
     }
-    if let Some(waiting) = plan::wait_on_deleted_claim(desired, observed) {
+    if let Some(waiting) = plan::deleted_pvc_wait_reason(desired, observed) {
         return condition_from_waiting(DEGRADED, true, &waiting);
     }
     if unhealthy > 0 {
@@ -358,7 +364,7 @@ fn degraded_condition(
 fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<String> {
     let quota = desired.options.quota_backend_bytes?;
     let claims = observed.claims.values();
-    let sizes = claims.filter_map(|claim| quantity::to_units(claim.capacity.as_ref()?));
+    let sizes = claims.filter_map(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
         "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB: the \
@@ -371,10 +377,10 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
 
 /// Computes `Degraded` during the first start. It turns true if the plan reports a fault, a member takes longer than
 /// `MEMBER_START_TIMEOUT` to start, a member exits with a known error, or a seed pod fails.
-fn bootstrap_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
+fn degraded_during_bootstrap(observed: &Observed, plan: &Plan, now: Timestamp) -> Condition {
     let has_known_error = |pod: &PodView| {
         let exit = pod.last_exit.as_ref().filter(|_| !pod.running);
-        exit.is_some_and(|exit| ExitCause::of(&exit.message).is_some())
+        exit.is_some_and(|exit| ExitCause::from_message(&exit.message).is_some())
     };
     let is_old = |created: Option<Timestamp>| {
         created.is_some_and(|created| now.duration_since(created) >= MEMBER_START_TIMEOUT)
@@ -394,7 +400,7 @@ fn bootstrap_condition(observed: &Observed, plan: &Plan, now: Timestamp) -> Cond
 fn has_unattributed_corruption(observed: &Observed) -> bool {
     let is_unclear =
         matches!(observed.corruption, CorruptionVerdict::NotAsked | CorruptionVerdict::Unclear);
-    is_unclear && observed.all_reports().any(MemberReport::has_any_corrupt_alarm)
+    is_unclear && observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)
 }
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
@@ -407,7 +413,7 @@ const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data 
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.
-fn are_initial_pods_new(observed: &Observed, now: Timestamp) -> bool {
+fn is_in_startup_grace_period(observed: &Observed, now: Timestamp) -> bool {
     let mut created = observed.pods.values().map(|pod| pod.created);
     observed.status.phase == Phase::Creating
         && created.all(|it| it.is_some_and(|it| now.duration_since(it) < MEMBER_START_TIMEOUT))

@@ -14,7 +14,7 @@ use crate::{
 
 /// Returns the client URLs: `https` if every member serves TLS, and `http` if every member still accepts plaintext.
 pub(super) fn client_endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
-    let plain = desired.identity.client_endpoint();
+    let plain = desired.identity.client_service_url();
     let secure = plain.replacen("http://", "https://", 1);
     let modes = || observed.pods.values().map(|pod| pod.tls);
     let all_secure = modes().all(|mode| mode.is_some());

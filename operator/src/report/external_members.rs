@@ -41,7 +41,7 @@ pub(super) fn join_target_version(host: &JoinTargetCluster) -> Option<String> {
     versions.flatten().max().map(|it| it.to_string())
 }
 
-fn is_managed(desired: &Desired, member: &Member) -> bool {
+fn is_operator_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
@@ -55,14 +55,14 @@ pub(super) fn has_joined_external_cluster(
     let Some(members) = observed.membership.members() else {
         return observed.status.guest || cluster_being_joined(observed, plan).is_some();
     };
-    let has_external = members.iter().any(|it| !is_managed(desired, it));
-    let ours = members.iter().any(|it| is_managed(desired, it));
+    let has_external = members.iter().any(|it| !is_operator_managed(desired, it));
+    let ours = members.iter().any(|it| is_operator_managed(desired, it));
     has_external && (observed.status.guest || !ours)
 }
 
 /// Counts the managed members, including learners.
 pub(super) fn managed_member_count(desired: &Desired, members: &[Member]) -> u32 {
-    let ours = members.iter().filter(|it| is_managed(desired, it));
+    let ours = members.iter().filter(|it| is_operator_managed(desired, it));
     u32::try_from(ours.count()).unwrap_or(u32::MAX)
 }
 
@@ -73,11 +73,11 @@ pub(super) fn managed_voter_counts(
     gate: &Gate,
 ) -> (usize, usize) {
     let members = observed.membership.members().unwrap_or_default().iter();
-    let ours = members.filter(|it| !it.learner && is_managed(desired, it));
+    let ours = members.filter(|it| !it.learner && is_operator_managed(desired, it));
     (ours.clone().count(), ours.filter(|it| gate.is_healthy(it.id)).count())
 }
 
 pub(super) fn has_external_voters(desired: &Desired, observed: &Observed) -> bool {
     let mut members = observed.membership.members().unwrap_or_default().iter();
-    members.any(|it| !it.learner && !is_managed(desired, it))
+    members.any(|it| !it.learner && !is_operator_managed(desired, it))
 }

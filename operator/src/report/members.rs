@@ -50,7 +50,7 @@ pub(super) fn seeded_member_statuses(
     volumes: &BTreeMap<u32, String>,
 ) -> Vec<MemberStatus> {
     let member = |ordinal| MemberStatus {
-        name: identity.member(ordinal),
+        name: identity.member_name(ordinal),
         id: format!("{:x}", cluster.member_id(identity, ordinal)),
         volume: volumes.get(&ordinal).cloned(),
         ..MemberStatus::default()
@@ -66,7 +66,7 @@ fn member_status(
     member: &Member,
     now: Timestamp,
 ) -> MemberStatus {
-    let report = observed.report_of(member.id);
+    let report = observed.report_by_id(member.id);
     let healthy = if member.learner { report.is_some() } else { gate.is_healthy(member.id) };
     let role = match report {
         None => MemberRole::Unknown,
@@ -74,7 +74,7 @@ fn member_status(
         Some(_) if observed.leader() == Some(member.id) => MemberRole::Leader,
         Some(_) => MemberRole::Follower,
     };
-    let before = observed.recorded_member(member.id);
+    let before = observed.member_status_by_id(member.id);
     let old_size = before.and_then(|before| before.db_size);
     let db_size = report.map(|report| debounce_db_size(report.db_size, old_size)).or(old_size);
     // A learner whose database is growing is slow, not stuck.
@@ -85,7 +85,7 @@ fn member_status(
         .and_then(|ordinal| pvc_to_record(observed, ordinal, recorded.is_some()));
     MemberStatus {
         name: match ordinal {
-            Some(ordinal) => desired.identity.member(ordinal),
+            Some(ordinal) => desired.identity.member_name(ordinal),
             None => desired.identity.external_member_name(member.id, &member.name),
         },
         id: format!("{:x}", member.id),

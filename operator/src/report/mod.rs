@@ -22,12 +22,12 @@ use crate::{
         version::EtcdVersion,
     },
     backup,
-    cluster::identity::{ClusterIdentity, RECOVERY_ANNOTATION},
+    cluster::identity::{ClusterIdentity, RECOVER_QUORUM_ANNOTATION},
     etcd::Member,
-    execute::Outcome,
-    observe::{DataRetention, Membership, Observed, PodView},
+    execute::ActionOutcome,
+    observe::{DroppedMemberDataRetention, Membership, Observed, PodView},
     plan::{
-        Gate, Plan, SeedStep, Waiting, highest_commit_index, is_approval_expired,
+        Gate, Plan, SeedStep, Waiting, highest_commit_index, is_recovery_approval_expired,
         is_rendered_by_newer_operator, largest_volume_size, pending_approvals, restored_cluster_id,
     },
     validate::{Desired, InvalidSpec},
@@ -46,13 +46,13 @@ pub fn compute_status(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    outcome: &Outcome,
+    outcome: &ActionOutcome,
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let previous = &observed.status;
     let members = observed.membership.members().unwrap_or_default();
     let gate = Gate::new(observed, members);
-    let settled = is_settled(desired, observed, plan, outcome, &gate);
+    let settled = is_cluster_settled(desired, observed, plan, outcome, &gate);
     let seeded = match &plan.seeding {
         Some(SeedStep::Record { cluster, volumes }) => Some((cluster, volumes)),
         _ => None,
@@ -65,7 +65,7 @@ pub fn compute_status(
     let joined = external_members::cluster_being_joined(observed, plan);
     let cluster_id = restored_cluster_id(desired, observed)
         .or_else(|| joined.map(|it| it.id))
-        .or_else(|| seeded.map(|(cluster, _)| cluster.id(&desired.identity)))
+        .or_else(|| seeded.map(|(cluster, _)| cluster.cluster_id(&desired.identity)))
         .map(|id| format!("{id:x}"))
         .or_else(|| cluster_id(observed));
     EtcdClusterStatus {
@@ -103,7 +103,7 @@ pub fn compute_status(
         conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
         ),
-        ..recovery_only_status(desired, observed, now)
+        ..status_with_recovery_fields(desired, observed, now)
     }
 }
 
@@ -113,7 +113,7 @@ fn pod_selector(identity: &ClusterIdentity) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-fn recovery_only_status(
+fn status_with_recovery_fields(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -130,8 +130,8 @@ fn recovery_only_status(
             .or(previous.recovered_at.clone()),
         settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
         unused_approvals: previous.unused_approvals
-            + u32::from(is_approval_expired(desired, observed, now)),
-        lost_at_index: lost_at_index(desired, observed, now),
+            + u32::from(is_recovery_approval_expired(desired, observed, now)),
+        lost_at_index: outage_commit_index(desired, observed, now),
         logged_revision: observed.logged_revision,
         ..EtcdClusterStatus::default()
     }
@@ -191,12 +191,12 @@ pub fn provisional_status(
             ..seen
         }
     });
-    with_members(previous, members.collect())
+    status_with_members(previous, members.collect())
 }
 
 /// Whether the status lists a member as healthy although its pod is no longer running.
 #[must_use]
-pub fn lists_stopped_members(
+pub fn lists_stopped_as_healthy(
     cluster: &impl AsRef<ClusterIdentity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
@@ -220,7 +220,7 @@ pub fn mark_stopped_members(
             member.clone()
         }
     });
-    let status = with_members(previous, members.collect());
+    let status = status_with_members(previous, members.collect());
     let leads = |id: &String| status.members.iter().any(|it| it.healthy && it.id == *id);
     EtcdClusterStatus { leader_id: previous.leader_id.clone().filter(leads), ..status }
 }
@@ -232,11 +232,14 @@ fn has_member_stopped(
 ) -> bool {
     let ordinal = identity.ordinal_of_name(&member.name);
     let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
-    ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::is_active)
+    ordinal.is_some() && member.healthy && !pod.is_some_and(PodView::is_running_and_not_deleted)
 }
 
 /// Returns `previous` with the given members, a matching `readyReplicas`, and no leader.
-fn with_members(previous: &EtcdClusterStatus, members: Vec<MemberStatus>) -> EtcdClusterStatus {
+fn status_with_members(
+    previous: &EtcdClusterStatus,
+    members: Vec<MemberStatus>,
+) -> EtcdClusterStatus {
     let ready = members.iter().filter(|it| it.healthy && !it.learner && it.endpoints.is_empty());
     EtcdClusterStatus {
         ready_replicas: u32::try_from(ready.count()).unwrap_or(u32::MAX),
@@ -263,8 +266,8 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
 /// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a change need not be written
 /// if another step follows at once. Other changes, such as to the members, must be: later reconciles depend on them.
 #[must_use]
-pub fn differ_only_in_progress(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
-    are_equal_ignoring(one, other, |status| {
+pub fn differ_only_in_progressing(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
+    statuses_equal_ignoring(one, other, |status| {
         let progress = status.conditions.iter_mut();
         for condition in progress.filter(|it| it.type_ == PROGRESSING) {
             condition.reason.clear();
@@ -281,10 +284,10 @@ pub fn differ_only_in_messages(one: &EtcdClusterStatus, other: &EtcdClusterStatu
         status.restore.iter_mut().for_each(|it| it.message = None);
         status.conditions.iter_mut().for_each(|it| it.message.clear());
     };
-    one != other && are_equal_ignoring(one, other, leave_out)
+    one != other && statuses_equal_ignoring(one, other, leave_out)
 }
 
-fn are_equal_ignoring(
+fn statuses_equal_ignoring(
     one: &EtcdClusterStatus,
     other: &EtcdClusterStatus,
     leave_out: fn(&mut EtcdClusterStatus),
@@ -328,14 +331,15 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
 ///
 /// The value can still rise early in the outage, because a failing majority may commit one more entry. It is frozen
 /// once the status suggests a quorum recovery, and updated again if the user's approval of that recovery expires.
-fn lost_at_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
+fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
     let is_offered = match observed.status.pending_approvals.as_slice() {
-        [] => legacy_messages::offers_recovery(&observed.status),
-        approvals => approvals.iter().any(|it| it.annotation == RECOVERY_ANNOTATION),
+        [] => legacy_messages::mentions_quorum_recovery(&observed.status),
+        approvals => approvals.iter().any(|it| it.annotation == RECOVER_QUORUM_ANNOTATION),
     };
-    let known = known.filter(|_| is_offered && !is_approval_expired(desired, observed, now));
+    let known =
+        known.filter(|_| is_offered && !is_recovery_approval_expired(desired, observed, now));
     known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 
@@ -355,24 +359,27 @@ fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<
 
 /// Returns the names of the volumes retained by past and ongoing quorum recoveries.
 fn kept_volumes(observed: &Observed) -> Vec<String> {
-    let kept = observed.claims.values().filter(|claim| claim.kept == Some(DataRetention::Volume));
+    let kept = observed
+        .claims
+        .values()
+        .filter(|claim| claim.kept == Some(DroppedMemberDataRetention::Volume));
     let kept = kept.filter_map(|claim| claim.volume.clone());
     let all: BTreeSet<String> = observed.status.kept_volumes.iter().cloned().chain(kept).collect();
     all.into_iter().collect()
 }
 
 /// Whether no change is in progress. A rejected spec, or work that waits for a maintenance window, counts as settled.
-fn is_settled(
+fn is_cluster_settled(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    outcome: &Outcome,
+    outcome: &ActionOutcome,
     gate: &Gate,
 ) -> bool {
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     // A planned action without an outcome means that Kubernetes rejected it.
     let is_scheduled = plan.waiting.as_ref().is_some_and(Waiting::awaits_maintenance_window);
-    matches!(outcome, Outcome::Nothing)
+    matches!(outcome, ActionOutcome::Nothing)
         && plan.action.is_none()
         && plan.on_hold.is_none()
         && (desired.downgrade.is_none() || is_scheduled)
@@ -383,7 +390,7 @@ fn is_settled(
 /// Returns the highest etcd version among the members. `status.version` stands in for members that do not respond.
 fn latest_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
-    let reports = members.iter().filter_map(|member| observed.report_of(member.id));
+    let reports = members.iter().filter_map(|member| observed.report_by_id(member.id));
     let reported: Vec<&String> = reports.map(|report| &report.version).collect();
     let all_answer = !members.is_empty() && reported.len() == members.len();
     let recorded = observed.status.version.iter().filter(|_| !all_answer);

@@ -5,10 +5,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::truncate_to_seconds;
 use crate::{
-    agent::protocol::SuccessMessage,
+    agent::protocol::AgentSuccessMessage,
     api::{RestorePhase, RestoreStatus},
     observe::{AgentState, Observed},
-    plan::{Plan, Waiting, is_reverting, restore::request},
+    plan::{Plan, Waiting, is_restore_being_aborted, restore::request},
     validate::Desired,
 };
 
@@ -31,7 +31,7 @@ pub(super) fn restore_status(
     let request = observed.restore_request.as_ref().map(|it| it.value.clone());
     let new = RestoreStatus { request, requested_at: time.clone(), ..RestoreStatus::default() };
     if let Some(why) = request::rejection_message(desired, observed, now) {
-        let restore = request::current_request_status(observed).cloned().unwrap_or(new);
+        let restore = request::current_restore_request_status(observed).cloned().unwrap_or(new);
         let message = Some(why);
         return Some(RestoreStatus { phase: RestorePhase::Rejected, message, ..restore });
     }
@@ -39,9 +39,11 @@ pub(super) fn restore_status(
     let has_started =
         |it: &RestoreStatus| matches!(it.phase, RestorePhase::Restoring | RestorePhase::Reverting);
     let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
-    let current =
-        request::current_request_status(observed).cloned().or(started.clone()).unwrap_or(new);
-    let runs = observed.replicas() > 0;
+    let current = request::current_restore_request_status(observed)
+        .cloned()
+        .or(started.clone())
+        .unwrap_or(new);
+    let runs = observed.stateful_set_replicas() > 0;
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
             Some(in_progress_status(desired, observed, plan, current))
@@ -49,16 +51,16 @@ pub(super) fn restore_status(
         Some(Waiting::RestorePending { why, fault: true }) => {
             let blocked_since = current.blocked_since.clone().or(time);
             let message = Some(why.clone());
-            Some(RestoreStatus { blocked_since, message, ..pending_status(current) })
+            Some(RestoreStatus { blocked_since, message, ..reset_to_pending(current) })
         }
-        _ if observed.restore_request.is_some() => Some(pending_status(current)),
+        _ if observed.restore_request.is_some() => Some(reset_to_pending(current)),
         // A new cluster is waiting for something other than its restore.
         _ if cluster_id.is_none() => started,
         _ => previous.filter(|it| it.phase == RestorePhase::Completed),
     }
 }
 
-fn pending_status(restore: RestoreStatus) -> RestoreStatus {
+fn reset_to_pending(restore: RestoreStatus) -> RestoreStatus {
     let RestoreStatus { request, requested_at, .. } = restore;
     RestoreStatus { request, requested_at, ..RestoreStatus::default() }
 }
@@ -69,7 +71,7 @@ fn in_progress_status(
     plan: &Plan,
     restore: RestoreStatus,
 ) -> RestoreStatus {
-    let phase = if is_reverting(desired, observed) {
+    let phase = if is_restore_being_aborted(desired, observed) {
         RestorePhase::Reverting
     } else {
         RestorePhase::Restoring
@@ -78,7 +80,7 @@ fn in_progress_status(
     let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
     let reached = pod.and_then(|pod| match &pod.state {
         AgentState::Succeeded { message } => {
-            serde_json::from_str::<SuccessMessage>(message).ok()?.reached
+            serde_json::from_str::<AgentSuccessMessage>(message).ok()?.reached
         }
         _ => None,
     });

@@ -8,13 +8,13 @@ use jiff::Timestamp;
 
 use super::{
     AVAILABLE, DEGRADED, PROGRESSING, READY, conditions, is_available, mark_stopped_members,
-    with_members,
+    status_with_members,
 };
 use crate::{
-    api::{EtcdClusterStatus, MemberRole, MemberStatus, Phase, QUORUM_LOST},
+    api::{EtcdClusterStatus, MemberRole, MemberStatus, Phase, REASON_QUORUM_LOST},
     cluster::identity::ClusterIdentity,
     observe::PodView,
-    plan::{Waiting, quorum},
+    plan::{Waiting, quorum_size},
     validate::Desired,
 };
 
@@ -39,7 +39,7 @@ pub fn has_unreported_quorum_loss(
     pods: &BTreeMap<u32, PodView>,
 ) -> bool {
     let (running, voters) = count_running_voters(cluster.as_ref(), status, pods);
-    is_available(status) && running < quorum(voters)
+    is_available(status) && running < quorum_size(voters)
 }
 
 /// Returns the previous status, updated to report quorum loss. The next full reconcile adds the details.
@@ -52,12 +52,15 @@ pub fn quorum_lost_status(
 ) -> EtcdClusterStatus {
     let (running, voters) = count_running_voters(cluster.as_ref(), previous, pods);
     let waiting = Waiting::MembershipUnknown {
-        why: format!("{running} of {voters} voters are running, and {} are needed", quorum(voters)),
+        why: format!(
+            "{running} of {voters} voters are running, and {} are needed",
+            quorum_size(voters)
+        ),
         trouble: None,
         advice: None,
     };
     let mut all = vec![
-        conditions::new_condition(AVAILABLE, false, QUORUM_LOST, waiting.to_string()),
+        conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string()),
         conditions::condition_from_waiting(PROGRESSING, true, &waiting),
         conditions::condition_from_waiting(DEGRADED, true, &waiting),
         conditions::ready_condition(Phase::Failed, false),
@@ -67,11 +70,11 @@ pub fn quorum_lost_status(
     all.extend(rest.cloned());
     let generation = previous.observed_generation;
     let marked = mark_stopped_members(cluster, previous, pods, now);
-    let members = marked.members.iter().cloned().map(with_quorum_lost);
+    let members = marked.members.iter().cloned().map(mark_unhealthy_without_quorum);
     EtcdClusterStatus {
         phase: Phase::Failed,
         conditions: conditions::set_transition_times(&previous.conditions, all, generation, now),
-        ..with_members(&marked, members.collect())
+        ..status_with_members(&marked, members.collect())
     }
 }
 
@@ -91,12 +94,12 @@ fn count_running_voters(
         }
         let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
         let has_served = |pod: &PodView| member.healthy || pod.ready || pod.withdrawn.is_some();
-        pod.is_some_and(|pod| pod.is_active() && has_served(pod))
+        pod.is_some_and(|pod| pod.is_running_and_not_deleted() && has_served(pod))
     };
     (voters.clone().filter(runs).count(), voters.count())
 }
 
-fn with_quorum_lost(member: MemberStatus) -> MemberStatus {
+fn mark_unhealthy_without_quorum(member: MemberStatus) -> MemberStatus {
     if !member.healthy {
         return member;
     }

@@ -4,7 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{AVAILABLE, DEGRADED};
 use crate::api::{
-    BACKED_UP, CERTIFICATES_VALID, EtcdClusterStatus, JOINING, MOVED_OUT, RESTORING, RESUMING,
+    BACKED_UP, CERTIFICATES_VALID, EtcdClusterStatus, REASON_JOINING, REASON_MOVED_OUT,
+    REASON_RESTORING, REASON_RESUMING,
 };
 
 /// A status change that is reported to the user as an event.
@@ -28,7 +29,7 @@ impl Transition {
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
     let available = availability_transition(before, after);
     let degraded = health_transition(before, after);
-    let unused = unused_approval_transition(before, after);
+    let unused = expired_approval_transition(before, after);
     let backups = backup_transition(before, after);
     let certificates = certificate_transition(before, after);
     available.into_iter().chain(degraded).chain(unused).chain(backups).chain(certificates).collect()
@@ -57,7 +58,7 @@ fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transiti
     Transition::new(fault, if fault { bad } else { good }, &is.message)
 }
 
-fn unused_approval_transition(
+fn expired_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
@@ -68,26 +69,28 @@ fn unused_approval_transition(
 }
 
 /// The reason of the `Available` condition during bootstrap. The first release wrote `NotFormed` instead.
-const BOOTSTRAPPING: &str = "Bootstrapping";
+const BOOTSTRAPPING_REASON: &str = "Bootstrapping";
 
 fn availability_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
     let (before, after) = (find_condition(before, AVAILABLE), find_condition(after, AVAILABLE)?);
-    let was = before.map_or(BOOTSTRAPPING, |before| before.reason.as_str());
+    let was = before.map_or(BOOTSTRAPPING_REASON, |before| before.reason.as_str());
     if was == after.reason {
         return None;
     }
     let event = |fault, reason: &str| Some(Transition::new(fault, reason, &after.message));
     match (was, after.reason.as_str()) {
-        (BOOTSTRAPPING | "NotFormed", "QuorumHealthy") => event(false, "ClusterFormed"),
-        ("Stopped" | RESUMING, "QuorumHealthy") => event(false, "ClusterResumed"),
-        (RESTORING, "QuorumHealthy") => event(false, "ClusterRestored"),
-        (JOINING, "QuorumHealthy") => event(false, "ClusterJoined"),
+        (BOOTSTRAPPING_REASON | "NotFormed", "QuorumHealthy") => event(false, "ClusterFormed"),
+        ("Stopped" | REASON_RESUMING, "QuorumHealthy") => event(false, "ClusterResumed"),
+        (REASON_RESTORING, "QuorumHealthy") => event(false, "ClusterRestored"),
+        (REASON_JOINING, "QuorumHealthy") => event(false, "ClusterJoined"),
         (_, "QuorumHealthy") => event(false, "QuorumRestored"),
-        (_, reason @ ("Stopped" | "Deleting" | RESTORING | MOVED_OUT)) => event(false, reason),
-        (_, BOOTSTRAPPING | RESUMING | JOINING) => None,
+        (_, reason @ ("Stopped" | "Deleting" | REASON_RESTORING | REASON_MOVED_OUT)) => {
+            event(false, reason)
+        }
+        (_, BOOTSTRAPPING_REASON | REASON_RESUMING | REASON_JOINING) => None,
         (_, reason) => event(true, reason),
     }
 }

@@ -87,16 +87,16 @@ pub(crate) fn pair_by_merge_key<'a>(
 /// Returns a copy of the `live` object without the list items that `desired` lacks, such as an injected container. Only
 /// lists with a merge key are filtered. Their remaining items are put in the order of `desired`.
 #[must_use]
-pub fn without_added_items(live: &Value, desired: &Value) -> Value {
+pub fn without_extra_list_items(live: &Value, desired: &Value) -> Value {
     let (Value::Object(fields), Value::Object(_)) = (live, desired) else {
         return live.clone();
     };
     let fields = fields.iter().map(|(key, live)| {
         let desired = &desired[key];
-        let strip = |(desired, live): (&Value, &Value)| without_added_items(live, desired);
+        let strip = |(desired, live): (&Value, &Value)| without_extra_list_items(live, desired);
         let kept = match pair_by_merge_key(key, desired, live) {
             Some(pairs) => pairs.into_iter().map(strip).collect(),
-            None => without_added_items(live, desired),
+            None => without_extra_list_items(live, desired),
         };
         (key.clone(), kept)
     });
@@ -183,12 +183,12 @@ mod tests {
         more["env"] = json!([{"name": "B"}, {"name": "A", "value": "1"}]);
         let (desired, live) = (pod(json!([etcd])), pod(json!([{"name": "proxy"}, more])));
         assert!(!contains_fields(&live, &desired));
-        assert!(contains_fields(&without_added_items(&live, &desired), &desired));
+        assert!(contains_fields(&without_extra_list_items(&live, &desired), &desired));
         for (field, value) in [("args", json!(["a", "b"])), ("env", json!([{"name": "A"}]))] {
             let mut other = etcd.clone();
             other[field] = value;
             let live = pod(json!([other]));
-            assert!(!contains_fields(&without_added_items(&live, &desired), &desired));
+            assert!(!contains_fields(&without_extra_list_items(&live, &desired), &desired));
         }
     }
 

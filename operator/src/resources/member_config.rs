@@ -2,7 +2,7 @@
 //! sidecar.
 //!
 //! Invariants:
-//! - Only [`bootstrap_files`] writes `initial-cluster-state: new`, and only [`force_new_cluster_file`] writes
+//! - Only [`bootstrap_config_files`] writes `initial-cluster-state: new`, and only [`force_new_cluster_file`] writes
 //!   `force-new-cluster`.
 //! - The data directory is named after the member ID.
 //! - A member that has started once lists only itself in `initial-cluster`. etcd reads the `initial-*` settings only
@@ -34,7 +34,7 @@ const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
 /// to finish a bootstrap that an earlier operator release started.
 #[must_use]
-pub fn bootstrap_files(
+pub fn bootstrap_config_files(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
 ) -> BTreeMap<String, String> {
@@ -73,13 +73,14 @@ fn render_files(
     let (identity, files) = (&desired.identity, ConfigRenderer::new(desired));
     let urls = external.iter().flat_map(|it| it.peer_urls.iter().map(|url| (it.id, url)));
     let external = urls.map(|(id, url)| format!("{id:x}={url}"));
-    let ours = Some(initial_cluster(identity, members.keys().copied())).filter(|it| !it.is_empty());
+    let ours =
+        Some(format_initial_cluster(identity, members.keys().copied())).filter(|it| !it.is_empty());
     let all_peers = ours.into_iter().chain(external).collect::<Vec<_>>().join(",");
     let file = |(ordinal, id): (&u32, &u64)| {
         let file = if started.contains(ordinal) {
             files.render_for_started_member(*ordinal, *id)
         } else {
-            let name = identity.member(*ordinal);
+            let name = identity.member_name(*ordinal);
             files.render(*ordinal, *id, &name, &all_peers, state)
         };
         (file_name(identity, *ordinal), file)
@@ -89,7 +90,7 @@ fn render_files(
 
 /// Renders the config file of a member that has started before. Its `initial-cluster` lists only the member itself.
 #[must_use]
-pub fn started_member_file(desired: &Desired, ordinal: u32, id: u64) -> String {
+pub fn config_for_started_member(desired: &Desired, ordinal: u32, id: u64) -> String {
     ConfigRenderer::new(desired).render_for_started_member(ordinal, id)
 }
 
@@ -103,7 +104,7 @@ pub fn force_new_cluster_file(
     recovery: u32,
 ) -> BTreeMap<String, String> {
     let identity = &desired.identity;
-    let name = identity.recovering_member(ordinal, recovery);
+    let name = identity.recovery_member_name(ordinal, recovery);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
     let file =
         ConfigRenderer::new(desired).render(ordinal, id, &name, &itself, STATE_EXISTING_LINE);
@@ -113,7 +114,7 @@ pub fn force_new_cluster_file(
 /// Records `pod`, the UID of a member's pod before a quorum recovery, in a comment in each config file. A pod with that
 /// UID predates the new file. The operator cannot ask etcd for this, because the member serves no requests.
 #[must_use]
-pub fn with_previous_pod(
+pub fn with_previous_pod_uid(
     mut files: BTreeMap<String, String>,
     pod: &str,
 ) -> BTreeMap<String, String> {
@@ -141,7 +142,7 @@ pub fn is_fenced(file: &str) -> bool {
     file.lines().any(|line| line == FENCING_CONFIG_LINE)
 }
 
-/// Reads the UID of a member's previous pod from the comment that [`with_previous_pod`] adds to a config file.
+/// Reads the UID of a member's previous pod from the comment that [`with_previous_pod_uid`] adds to a config file.
 #[must_use]
 pub fn previous_pod_uid(file: &str) -> Option<&str> {
     setting_value(file, PREVIOUS_POD_COMMENT)
@@ -149,7 +150,7 @@ pub fn previous_pod_uid(file: &str) -> Option<&str> {
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
-pub fn with_existing_state(file: &str) -> String {
+pub fn with_cluster_state_existing(file: &str) -> String {
     file.replace(STATE_NEW_LINE, STATE_EXISTING_LINE)
 }
 
@@ -217,7 +218,7 @@ fn merge_live_settings(desired_file: &str, name: &str, live: &str, source: &str)
 
 #[must_use]
 pub fn file_name(identity: &ClusterIdentity, ordinal: u32) -> String {
-    format!("{}.yaml", identity.member(ordinal))
+    format!("{}.yaml", identity.member_name(ordinal))
 }
 
 #[must_use]
@@ -227,7 +228,7 @@ pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
 
 /// Whether a file has `initial-cluster-state: existing`.
 #[must_use]
-pub fn joins_existing(file: &str) -> bool {
+pub fn joins_existing_cluster(file: &str) -> bool {
     file.lines().any(|line| line == STATE_EXISTING_LINE)
 }
 
@@ -258,11 +259,12 @@ fn setting_value<'a>(file: &'a str, key: &str) -> Option<&'a str> {
     file.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
 }
 
-pub(super) fn initial_cluster(
+pub(super) fn format_initial_cluster(
     identity: &ClusterIdentity,
     ordinals: impl IntoIterator<Item = u32>,
 ) -> String {
-    let entry = |ordinal| format!("{}={}", identity.member(ordinal), identity.peer_url(ordinal));
+    let entry =
+        |ordinal| format!("{}={}", identity.member_name(ordinal), identity.peer_url(ordinal));
     ordinals.into_iter().map(entry).collect::<Vec<_>>().join(",")
 }
 
@@ -271,14 +273,14 @@ pub(super) fn initial_cluster(
 /// `max-learners` is written even for etcd 3.5, which ignores the key, so that it is present after an upgrade. Each
 /// member checks a new learner against its own limit. A member without the key could reject a learner that the others
 /// accept, and disagree on the membership forever (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
-pub(super) fn shared_settings(desired: &Desired) -> String {
+pub(super) fn shared_config_lines(desired: &Desired) -> String {
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
     let gates = merge_feature_gates(compact_hash_check_setting(desired), flags.gates);
     let entries = desired.options.config_entries().into_iter().chain([learners]).chain(gates);
     let entries = entries.map(|(name, value)| (name.to_owned(), value)).chain(flags.lines);
     let lines: String = entries.map(|(name, value)| format!("{name}: {value}\n")).collect();
-    lines + &tls::tls_settings(desired)
+    lines + &tls::tls_config_lines(desired)
 }
 
 /// Returns the config entry that turns etcd's compact hash check (corruption detection) on or off. The entry is a flag
@@ -288,7 +290,7 @@ pub(super) fn shared_settings(desired: &Desired) -> String {
 /// cannot tell which of two members is corrupt, so it could keep the healthy one from starting.
 fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
-    let is_on = is_on && desired.version.has_safe_hash_check();
+    let is_on = is_on && desired.version.is_compact_hash_check_safe();
     Some(if desired.version.has_feature_gates() {
         ("feature-gates", format!("CompactHashCheck={is_on}"))
     } else {
@@ -314,13 +316,13 @@ struct ConfigRenderer<'a> {
 
 impl<'a> ConfigRenderer<'a> {
     fn new(desired: &'a Desired) -> Self {
-        Self { desired, settings: shared_settings(desired) }
+        Self { desired, settings: shared_config_lines(desired) }
     }
 
     fn render_for_started_member(&self, ordinal: u32, id: u64) -> String {
         let identity = &self.desired.identity;
-        let name = identity.member(ordinal);
-        let itself = initial_cluster(identity, [ordinal]);
+        let name = identity.member_name(ordinal);
+        let itself = format_initial_cluster(identity, [ordinal]);
         self.render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
     }
 
@@ -342,7 +344,7 @@ impl<'a> ConfigRenderer<'a> {
             data_dir = data_dir(id),
             listen = tls::client_urls(desired, "0.0.0.0"),
             listen_for_peers = tls::listen_peer_urls(desired),
-            client_url = tls::client_urls(desired, &identity.member_host(ordinal)),
+            client_url = tls::client_urls(desired, &identity.member_dns_name(ordinal)),
             peer_url = identity.peer_url(ordinal),
             token = identity.uid,
         )

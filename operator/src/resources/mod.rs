@@ -27,7 +27,7 @@ use crate::{api::PodMetadata, cluster::desired::Desired};
 pub const FIELD_MANAGER: &str = "etcd-operator";
 
 /// Returns the metadata of an object that the cluster owns and that is garbage collected with it.
-pub(crate) fn owned_metadata(desired: &Desired, name: &str) -> Value {
+pub(crate) fn owned_object_metadata(desired: &Desired, name: &str) -> Value {
     let identity = &desired.identity;
     json!({
         "name": name,
@@ -57,8 +57,8 @@ pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
 /// Returns the metadata for an object that members need in order to start. A label keeps it out of Velero backups.
-pub(crate) fn member_object_metadata(desired: &Desired, name: &str) -> Value {
-    let mut metadata = owned_metadata(desired, name);
+pub(crate) fn metadata_excluded_from_velero(desired: &Desired, name: &str) -> Value {
+    let mut metadata = owned_object_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
     if let Some(defaults) = desired.defaults.recorded_name() {
         metadata["annotations"] = json!({DEFAULTS_ANNOTATION: defaults});
@@ -88,7 +88,7 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": member_object_metadata(desired, &desired.identity.config_map_name()),
+        "metadata": metadata_excluded_from_velero(desired, &desired.identity.config_map_name()),
         "data": files,
     })
 }
@@ -100,11 +100,11 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
 #[must_use]
 pub fn pod_disruption_budget(desired: &Desired, voters: u32) -> Value {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
-    let least = crate::cluster::quorum::quorum(voters).min(voters.saturating_sub(1));
+    let least = crate::cluster::quorum::quorum_size(voters).min(voters.saturating_sub(1));
     json!({
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
-        "metadata": owned_metadata(desired, &desired.identity.name),
+        "metadata": owned_object_metadata(desired, &desired.identity.name),
         "spec": {
             "minAvailable": least,
             "selector": {"matchLabels": desired.identity.labels()},

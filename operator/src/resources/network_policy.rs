@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{
     backup::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
-    owned_metadata,
+    owned_object_metadata,
 };
 use crate::{
     api::NetworkPolicyOptions,
@@ -43,7 +43,7 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
-        "metadata": owned_metadata(desired, &identity.name),
+        "metadata": owned_object_metadata(desired, &identity.name),
         "spec": {
             "podSelector": {"matchLabels": identity.labels()},
             "policyTypes": ["Ingress"],

@@ -19,7 +19,7 @@ pub use crate::compat::resources_pod::*;
 use crate::{
     api::PodTemplate,
     cluster::{
-        defaults::Defaults,
+        defaults::EtcdOptionDefaults,
         desired::Desired,
         identity::{CLIENT_PORT, CONFIG_MOUNT, DATA_MOUNT, METRICS_PORT, PEER_PORT},
     },
@@ -87,15 +87,15 @@ const MAX_CACHED_HASHES: usize = 4;
 
 fn compute_template_hash(desired: &Desired) -> String {
     let mut hash = Sha1::new();
-    hash.update(base_template(desired, BTreeMap::new()).to_string());
-    hash.update(member_config::shared_settings(desired));
+    hash.update(pod_template_with_annotations(desired, BTreeMap::new()).to_string());
+    hash.update(member_config::shared_config_lines(desired));
     hex::encode(&hash.finalize()[..8])
 }
 
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
     let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
-    let mut template = base_template(desired, [hash, rendering].into());
+    let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
     select_linux_nodes(&mut template["spec"]["nodeSelector"]);
     add_default_anti_affinity(&mut template["spec"]["affinity"], desired);
     drift::remove_unset_fields(&mut template["spec"]);
@@ -121,13 +121,16 @@ pub(super) fn select_linux_nodes(selector: &mut Value) {
 
 const OS_LABEL: &str = "kubernetes.io/os";
 
-fn base_template(desired: &Desired, own_annotations: BTreeMap<String, String>) -> Value {
+fn pod_template_with_annotations(
+    desired: &Desired,
+    own_annotations: BTreeMap<String, String>,
+) -> Value {
     let user = &desired.pod_template.metadata;
     let mut labels = user.labels.clone();
     labels.extend(desired.identity.labels());
     let mut annotations = user.annotations.clone();
     annotations.extend(own_annotations);
-    annotations.extend(tls::pod_annotations(desired));
+    annotations.extend(tls::tls_pod_annotations(desired));
     json!({
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": pod_spec(desired),
@@ -151,7 +154,7 @@ fn pod_spec(desired: &Desired) -> Value {
             {"name": "config", "configMap": {"name": desired.identity.config_map_name()}},
         ],
     });
-    extend_list(&mut spec["volumes"], tls::pod_volumes(desired));
+    extend_list(&mut spec["volumes"], tls::tls_pod_volumes(desired));
     insert_optional_fields(&mut spec, scheduling_fields(pod));
     pod.merge_into_pod(&mut spec, &desired.identity.volume_name());
     spec
@@ -241,7 +244,7 @@ fn etcd_container(desired: &Desired) -> Value {
         "livenessProbe": liveness_probe(desired),
         "readinessProbe": readiness_probe(desired),
     });
-    extend_list(&mut container["volumeMounts"], tls::volume_mounts(desired));
+    extend_list(&mut container["volumeMounts"], tls::tls_volume_mounts(desired));
     container
 }
 
@@ -278,7 +281,7 @@ fn etcd_env_vars(desired: &Desired) -> Value {
 /// Returns `GOMEMLIMIT` in bytes: 90 % of the memory limit. The rest is for memory that Go does not count (C stacks,
 /// page tables, the mapped database).
 fn go_memory_limit(limit: &Quantity) -> Option<i128> {
-    quantity::to_units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
+    quantity::to_whole_units(limit).map(|bytes| bytes / 10 * 9).filter(|bytes| *bytes > 0)
 }
 
 /// Returns `GOMAXPROCS`: the CPU limit, rounded up to whole cores.
@@ -325,9 +328,9 @@ const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
     const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
-        Defaults::Etcd => MIN_FAILURE_THRESHOLD,
-        Defaults::Lasting | Defaults::Bounded | Defaults::Joined => {
-            let seconds = 2 * desired.options.quota_bytes() / DEFRAG_BYTES_PER_SECOND;
+        EtcdOptionDefaults::Etcd => MIN_FAILURE_THRESHOLD,
+        EtcdOptionDefaults::Lasting | EtcdOptionDefaults::Bounded | EtcdOptionDefaults::Joined => {
+            let seconds = 2 * desired.options.effective_quota_bytes() / DEFRAG_BYTES_PER_SECOND;
             (seconds / LIVENESS_PERIOD_SECONDS).max(MIN_FAILURE_THRESHOLD)
         }
     }

@@ -16,10 +16,10 @@ pub(crate) const RENDERING_ANNOTATION: &str = "etcd.etcd.io/rendering";
 /// Returns the [`RENDERING_VERSION`] of the operator that wrote the StatefulSet, or 1 if no version is annotated.
 #[must_use]
 pub fn rendering_version(set: &StatefulSet) -> u32 {
-    version_from_annotations(set.metadata.annotations.as_ref())
+    annotated_rendering_version(set.metadata.annotations.as_ref())
 }
 
-pub(crate) fn version_from_annotations(annotations: Option<&BTreeMap<String, String>>) -> u32 {
+pub(crate) fn annotated_rendering_version(annotations: Option<&BTreeMap<String, String>>) -> u32 {
     let written = annotations.and_then(|all| all.get(RENDERING_ANNOTATION)?.parse().ok());
     written.unwrap_or(1)
 }

@@ -10,19 +10,19 @@
 use serde_json::{Value, json};
 
 use super::{
-    annotation_patch, backup::agent_template::never_ready_gates, member_config,
-    member_object_metadata, pod,
+    annotation_patch, backup::agent_template::never_passing_readiness_gates, member_config,
+    metadata_excluded_from_velero, pod,
 };
 use crate::cluster::{
     desired::Desired,
-    identity::{ClusterIdentity, METRICS_PORT, cluster_id, data_dir},
+    identity::{ClusterIdentity, METRICS_PORT, compute_etcd_cluster_id, data_dir},
 };
 
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
 /// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. The value is the
-/// member count, `/` and [`initial_spec_value`]. If the last part is outdated, the annotation is ignored.
+/// member count, `/` and [`size_and_template_hash`]. If the last part is outdated, the annotation is ignored.
 pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The annotation with the cluster ID and PVC UID that a seed pod was created for.
@@ -44,10 +44,10 @@ pub(super) const UNREACHABLE_PROXY_ENV: [(&str, &str); 4] = [
 /// Returns the name of the pod that initializes a member's data directory. The `-seed` suffix avoids a clash with the
 /// member pods of other clusters, whose names end in a number.
 pub(crate) fn seed_pod_name(identity: &ClusterIdentity, ordinal: u32) -> String {
-    format!("{}-seed", identity.member(ordinal))
+    format!("{}-seed", identity.member_name(ordinal))
 }
 
-pub(crate) fn initial_spec_value(desired: &Desired) -> String {
+pub(crate) fn size_and_template_hash(desired: &Desired) -> String {
     format!("{}-{}", desired.size, desired.template_hash)
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn initial_size_limit_patch(
     version: &str,
     members: u32,
 ) -> Value {
-    let limit = format!("{members}/{}", initial_spec_value(desired));
+    let limit = format!("{members}/{}", size_and_template_hash(desired));
     annotation_patch(uid, version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
 }
 
@@ -80,7 +80,7 @@ impl InitialCluster {
         mut annotations: impl Iterator<Item = Option<&'a str>>,
         limit: Option<&str>,
     ) -> Self {
-        let (uid, spec) = (&desired.identity.uid, initial_spec_value(desired));
+        let (uid, spec) = (&desired.identity.uid, size_and_template_hash(desired));
         let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
         let limit = limit.and_then(|(members, _)| members.parse().ok());
         let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
@@ -91,20 +91,20 @@ impl InitialCluster {
 
     /// The cluster that a restore creates for a new EtcdCluster.
     pub(crate) fn from_restore(identity: &ClusterIdentity, backup: &str) -> Self {
-        Self { members: 1, token: identity.restored_token(backup, None) }
+        Self { members: 1, token: identity.restore_cluster_token(backup, None) }
     }
 
     pub(crate) fn member_id(&self, identity: &ClusterIdentity, ordinal: u32) -> u64 {
         identity.member_id(ordinal, &self.token)
     }
 
-    pub(crate) fn id(&self, identity: &ClusterIdentity) -> u64 {
-        cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
+    pub(crate) fn cluster_id(&self, identity: &ClusterIdentity) -> u64 {
+        compute_etcd_cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
     /// Returns `CLUSTER_ID/PVC_UID`, the value of [`SEED_INPUTS_ANNOTATION`] that an up-to-date seed pod must have.
-    pub(crate) fn inputs(&self, desired: &Desired, claim_uid: &str) -> String {
-        format!("{:x}/{claim_uid}", self.id(&desired.identity))
+    pub(crate) fn seed_inputs_key(&self, desired: &Desired, claim_uid: &str) -> String {
+        format!("{:x}/{claim_uid}", self.cluster_id(&desired.identity))
     }
 }
 
@@ -116,26 +116,30 @@ pub(crate) fn seed_pod(
 ) -> Value {
     let identity = &desired.identity;
     let mut template = pod::member_pod_template(desired);
-    let mut metadata = member_object_metadata(desired, &seed_pod_name(identity, ordinal));
+    let mut metadata = metadata_excluded_from_velero(desired, &seed_pod_name(identity, ordinal));
     for field in ["labels", "annotations"] {
         for (key, value) in template["metadata"][field].as_object().into_iter().flatten() {
             metadata[field][key] = value.clone();
         }
     }
-    metadata["annotations"][SEED_INPUTS_ANNOTATION] = json!(cluster.inputs(desired, claim_uid));
+    metadata["annotations"][SEED_INPUTS_ANNOTATION] =
+        json!(cluster.seed_inputs_key(desired, claim_uid));
     metadata["annotations"][SEED_MEMBER_ANNOTATION] =
         json!(format!("{:x}", cluster.member_id(identity, ordinal)));
     // The user's init containers may read these, as well as the host name.
     metadata["labels"]["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
-    metadata["labels"]["statefulset.kubernetes.io/pod-name"] = json!(identity.member(ordinal));
+    metadata["labels"]["statefulset.kubernetes.io/pod-name"] = json!(identity.member_name(ordinal));
     let mut spec = template["spec"].take();
     spec["restartPolicy"] = json!("Never");
-    spec["hostname"] = json!(identity.member(ordinal));
+    spec["hostname"] = json!(identity.member_name(ordinal));
     spec["subdomain"] = json!(identity.peer_service_name());
     // The pod has the members' labels, so Services would select it.
-    spec["readinessGates"] = never_ready_gates();
+    spec["readinessGates"] = never_passing_readiness_gates();
     add_volumes(&mut spec, identity, ordinal);
-    isolate_container(&mut spec["containers"][0], seed_etcd_arguments(identity, cluster, ordinal));
+    isolate_seed_etcd_container(
+        &mut spec["containers"][0],
+        seed_etcd_arguments(identity, cluster, ordinal),
+    );
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
@@ -150,7 +154,7 @@ fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     volumes.push(json!({"name": identity.volume_name(), "persistentVolumeClaim": claim}));
 }
 
-fn isolate_container(etcd: &mut Value, arguments: Vec<String>) {
+fn isolate_seed_etcd_container(etcd: &mut Value, arguments: Vec<String>) {
     // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
         variables.retain(|it| UNREACHABLE_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
@@ -186,9 +190,9 @@ fn seed_etcd_arguments(
     cluster: &InitialCluster,
     ordinal: u32,
 ) -> Vec<String> {
-    let peers = member_config::initial_cluster(identity, 0..cluster.members);
+    let peers = member_config::format_initial_cluster(identity, 0..cluster.members);
     vec![
-        format!("--name={}", identity.member(ordinal)),
+        format!("--name={}", identity.member_name(ordinal)),
         format!("--data-dir={}", data_dir(cluster.member_id(identity, ordinal))),
         format!("--initial-cluster={peers}"),
         "--initial-cluster-state=new".to_owned(),

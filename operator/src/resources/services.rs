@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
-use super::{add_user_metadata, owned_metadata};
+use super::{add_user_metadata, owned_object_metadata};
 pub use crate::compat::resources_services::*;
 use crate::{
     cluster::{
@@ -31,7 +31,7 @@ pub fn peer_service(desired: &Desired) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": owned_metadata(desired, &identity.peer_service_name()),
+        "metadata": owned_object_metadata(desired, &identity.peer_service_name()),
         "spec": {
             "clusterIP": "None",
             "publishNotReadyAddresses": true,
@@ -56,7 +56,7 @@ fn srv_discovery_ports(desired: &Desired) -> impl Iterator<Item = Value> {
 #[must_use]
 pub fn client_service(desired: &Desired) -> Value {
     let (identity, user) = (&desired.identity, &desired.client_service);
-    let mut metadata = owned_metadata(desired, &identity.client_service_name());
+    let mut metadata = owned_object_metadata(desired, &identity.client_service_name());
     add_user_metadata(&mut metadata, &user.metadata);
     if !user.is_default() {
         let hash = Sha1::digest(json!(user).to_string());

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 pub use super::rendering::{RENDERING_VERSION, rendering_version};
 use super::{
     LAST_VALID_SPEC_ANNOTATION, add_user_metadata, annotation_patch,
-    member_annotation::MEMBER_ANNOTATION, member_object_metadata, owner_reference, pod,
+    member_annotation::MEMBER_ANNOTATION, metadata_excluded_from_velero, owner_reference, pod,
     rendering::RENDERING_ANNOTATION,
 };
 pub use crate::compat::resources_stateful_set::*;
@@ -46,8 +46,8 @@ pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
 /// The annotation that marks a PVC's data to be kept after its member is removed, for example by a quorum recovery. The
 /// value names the object that is kept: `volume` for the PersistentVolume, or `claim` for the PVC.
 pub(crate) const DATA_RETENTION_ANNOTATION: &str = "etcd.etcd.io/kept";
-pub(crate) const RETENTION_BY_PV: &str = "volume";
-pub(crate) const RETENTION_BY_PVC: &str = "claim";
+pub(crate) const RETAINED_OBJECT_PV: &str = "volume";
+pub(crate) const RETAINED_OBJECT_PVC: &str = "claim";
 
 /// The PVC annotation with the name of the backup that was restored onto the volume.
 pub(crate) const RESTORED_ANNOTATION: &str = "etcd.etcd.io/restored";
@@ -105,11 +105,11 @@ pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timesta
 /// spec, this value shows whether the user lowered the spec, or a user or autoresizer enlarged the PVC directly.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
-pub(crate) fn retain_volume_patch() -> Value {
+pub(crate) fn retain_reclaim_policy_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-pub(crate) fn data_retention_patch(uid: &str, version: &str, how: &str) -> Value {
+pub(crate) fn mark_data_retained_patch(uid: &str, version: &str, how: &str) -> Value {
     annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: how}))
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn data_retention_patch(uid: &str, version: &str, how: &str) -> Value
 #[must_use]
 pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) -> Value {
     let identity = &desired.identity;
-    let mut metadata = member_object_metadata(desired, &identity.name);
+    let mut metadata = metadata_excluded_from_velero(desired, &identity.name);
     metadata["annotations"][RENDERING_ANNOTATION] = json!(RENDERING_VERSION.to_string());
     if let Some(followed) = &desired.followed {
         metadata["annotations"][LAST_VALID_SPEC_ANNOTATION] = json!(followed);
@@ -145,7 +145,7 @@ pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) ->
 /// Renders a PVC for the operator to create directly, rather than through the StatefulSet. The owner reference is set
 /// at creation, so the PVC is garbage collected even if the EtcdCluster is deleted immediately afterwards.
 #[must_use]
-pub fn owned_claim(desired: &Desired, name: String, size: &Quantity) -> Value {
+pub fn claim_with_owner_reference(desired: &Desired, name: String, size: &Quantity) -> Value {
     let mut claim = json!(claim_template(desired, name, size));
     claim["metadata"]["ownerReferences"] = claim_owner_references(desired);
     claim
@@ -195,7 +195,7 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
 /// Renders the partial PVC for server-side apply that sets the PVC's owner and records the `member` whose data it
 /// holds. The owner is the EtcdCluster, so deleting the StatefulSet by hand does not delete the data.
 #[must_use]
-pub fn claim_ownership(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
+pub fn claim_ownership_patch(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
     let mut annotations = json!({ARGOCD_NO_PRUNE_ANNOTATION.0: ARGOCD_NO_PRUNE_ANNOTATION.1});
     if let Some(member) = member {
         annotations[MEMBER_ANNOTATION] = json!(member);

@@ -13,7 +13,7 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::{member_object_metadata, owned_metadata};
+use super::{metadata_excluded_from_velero, owned_object_metadata};
 use crate::{
     agent::protocol::{CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, SERVER_NAME_ENV_VAR},
     api::{EtcdUser, IssuerReference, TlsMode},
@@ -45,7 +45,7 @@ pub(crate) fn parse_tls_mode(text: &str) -> TlsMode {
     }
 }
 
-pub(crate) fn parse_listeners(text: Option<&String>) -> PeerListeners {
+pub(crate) fn parse_peer_listeners(text: Option<&String>) -> PeerListeners {
     match text.map(String::as_str) {
         None | Some("Plain") => PeerListeners::Plain,
         Some("Both") => PeerListeners::Both,
@@ -73,7 +73,7 @@ pub(super) fn listen_peer_urls(desired: &Desired) -> String {
     }
 }
 
-pub(super) fn tls_settings(desired: &Desired) -> String {
+pub(super) fn tls_config_lines(desired: &Desired) -> String {
     let mut lines = String::new();
     if let Some(tls) = &desired.tls {
         lines += &format!(
@@ -104,7 +104,7 @@ fn needs_certificates(desired: &Desired) -> bool {
     desired.tls.is_some() || desired.peers != PeerListeners::Plain
 }
 
-pub(super) fn pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
+pub(super) fn tls_pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
     if !needs_certificates(desired) {
         return BTreeMap::new();
     }
@@ -119,17 +119,17 @@ pub(super) fn pod_annotations(desired: &Desired) -> BTreeMap<String, String> {
 }
 
 /// The base names of the certificates that are mounted into member pods.
-const MEMBER_CERTIFICATE_NAMES: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
+const MOUNTED_CERT_BASE_NAMES: [&str; 4] = ["tls", "gateway", "peer", "peer-client"];
 
-fn key_pair_entry_names(name: &str) -> [String; 2] {
+fn cert_and_key_file_names(name: &str) -> [String; 2] {
     [format!("{name}.crt"), format!("{name}.key")]
 }
 
-pub(super) fn pod_volumes(desired: &Desired) -> Vec<Value> {
+pub(super) fn tls_pod_volumes(desired: &Desired) -> Vec<Value> {
     if !needs_certificates(desired) {
         return Vec::new();
     }
-    let items = MEMBER_CERTIFICATE_NAMES.iter().flat_map(|name| key_pair_entry_names(name));
+    let items = MOUNTED_CERT_BASE_NAMES.iter().flat_map(|name| cert_and_key_file_names(name));
     let items: Vec<Value> = items.map(|key| json!({"key": key, "path": key})).collect();
     let secret = json!({"secretName": desired.identity.tls_secret_name(), "items": items});
     vec![
@@ -138,7 +138,7 @@ pub(super) fn pod_volumes(desired: &Desired) -> Vec<Value> {
     ]
 }
 
-pub(super) fn volume_mounts(desired: &Desired) -> Vec<Value> {
+pub(super) fn tls_volume_mounts(desired: &Desired) -> Vec<Value> {
     if !needs_certificates(desired) {
         return Vec::new();
     }
@@ -168,7 +168,8 @@ pub(crate) fn active_certificates_secret(
         (SERVER_NAME_KEY, server_name),
     ];
     let mut secret = render_secret(desired, &desired.identity.tls_secret_name(), &pairs, more);
-    secret["metadata"]["annotations"] = json!({CHANGED_AT_ANNOTATION: active.changed.to_string()});
+    secret["metadata"]["annotations"] =
+        json!({CERTS_CHANGED_AT_ANNOTATION: active.changed.to_string()});
     secret
 }
 
@@ -189,11 +190,11 @@ pub(super) fn agent_env_vars(secret: &str) -> Vec<Value> {
 }
 
 /// The Secret annotation with the time of the last certificate change.
-const CHANGED_AT_ANNOTATION: &str = "etcd.etcd.io/changed";
+const CERTS_CHANGED_AT_ANNOTATION: &str = "etcd.etcd.io/changed";
 
 /// Reads the active certificates from their Secret. Returns `None` if it is incomplete or damaged.
 pub(crate) fn read_active_certificates(secret: &Secret) -> Option<ActiveCertificates> {
-    let changed = secret.metadata.annotations.as_ref()?.get(CHANGED_AT_ANNOTATION)?;
+    let changed = secret.metadata.annotations.as_ref()?.get(CERTS_CHANGED_AT_ANNOTATION)?;
     let active = ActiveCertificates {
         server: read_key_pair(secret, "tls")?,
         authorities: split_pem_bundle(&secret_text(secret, CA_BUNDLE_KEY)?),
@@ -222,7 +223,7 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
 const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.
-pub(crate) fn client_secret(
+pub(crate) fn client_tls_secret(
     desired: &Desired,
     active: &ActiveCertificates,
     anonymous: Option<&CertKeyPair>,
@@ -290,7 +291,7 @@ pub(crate) fn read_cluster_cas(secret: &Secret) -> Option<ClusterCas> {
 pub(crate) fn read_external_certificate(secret: &Secret) -> Option<ExternalCertificate> {
     let authorities = match read_bundle(secret_bytes(secret, CA_BUNDLE_KEY).unwrap_or_default()) {
         Ok(entries) => entries.into_iter().map(|entry| entry.pem).collect(),
-        // `ExternalCertificate::check` reports a damaged block.
+        // `ExternalCertificate::validate_for_names` reports a damaged block.
         Err(_) => split_pem_bundle(&secret_text(secret, CA_BUNDLE_KEY).unwrap_or_default()),
     };
     Some(ExternalCertificate { server: read_key_pair(secret, "tls")?, authorities })
@@ -308,7 +309,7 @@ pub(crate) fn cert_manager_certificate(
     let mut certificate = json!({
         "apiVersion": "cert-manager.io/v1",
         "kind": "Certificate",
-        "metadata": owned_metadata(desired, &name),
+        "metadata": owned_object_metadata(desired, &name),
         "spec": {
             "secretName": name,
             "dnsNames": names,
@@ -331,7 +332,7 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificate
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": member_object_metadata(desired, &name),
+        "metadata": metadata_excluded_from_velero(desired, &name),
         "immutable": true,
         "data": {CA_BUNDLE_KEY: active.accepted.concat(), PEER_CA_BUNDLE_KEY: active.peers_accepted.concat()},
     })
@@ -353,7 +354,7 @@ fn render_secret<const N: usize>(
     more: [(&str, String); N],
 ) -> Value {
     let pairs = pairs.iter().flat_map(|(name, pair)| {
-        key_pair_entry_names(name)
+        cert_and_key_file_names(name)
             .into_iter()
             .zip([&pair.certificate, &pair.key].map(String::clone))
     });
@@ -362,14 +363,14 @@ fn render_secret<const N: usize>(
     json!({
         "apiVersion": "v1",
         "kind": "Secret",
-        "metadata": member_object_metadata(desired, name),
+        "metadata": metadata_excluded_from_velero(desired, name),
         "type": "Opaque",
         "data": data.collect::<BTreeMap<_, _>>(),
     })
 }
 
 fn read_key_pair(secret: &Secret, name: &str) -> Option<CertKeyPair> {
-    let [certificate, key] = key_pair_entry_names(name).map(|key| secret_text(secret, &key));
+    let [certificate, key] = cert_and_key_file_names(name).map(|key| secret_text(secret, &key));
     Some(CertKeyPair { certificate: certificate?, key: key? })
 }
 
@@ -400,7 +401,9 @@ mod tests {
 
     fn check_certificate(certificate: &ExternalCertificate) -> Result<(), String> {
         let now = "2026-12-20T00:00:00Z".parse().expect("a time");
-        certificate.check(&[SERVER_DNS_NAME.to_owned()], now).map_err(|error| error.to_string())
+        certificate
+            .validate_for_names(&[SERVER_DNS_NAME.to_owned()], now)
+            .map_err(|error| error.to_string())
     }
 
     #[test]

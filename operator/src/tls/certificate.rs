@@ -55,7 +55,7 @@ impl ExternalCertificate {
     }
 
     /// Checks that the certificate matches its key, chains to a trusted CA, and is valid at `now` for one of `names`.
-    pub fn check(&self, names: &[String], now: Timestamp) -> Result<(), TlsError> {
+    pub fn validate_for_names(&self, names: &[String], now: Timestamp) -> Result<(), TlsError> {
         let provider = Arc::new(ring::default_provider());
         let chain = parse_chain(&self.server.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(self.server.key.as_bytes());
@@ -76,7 +76,7 @@ impl ExternalCertificate {
         let Some((leaf, intermediates)) = chain.split_first() else {
             return Err(TlsError::NotACertificate("tls.crt"));
         };
-        let name = first_name_in_sans(&self.server.certificate, names)?;
+        let name = first_name_covered_by_cert(&self.server.certificate, names)?;
         let now = Duration::from_secs(u64::try_from(now.as_second()).unwrap_or_default());
         let now = UnixTime::since_unix_epoch(now);
         let verified = verifier.verify_server_cert(leaf, intermediates, &name, &[], now);
@@ -137,7 +137,7 @@ fn describe_verification_error(
     plain.unwrap_or(&message).to_owned()
 }
 
-pub(super) fn first_name_in_sans(
+pub(super) fn first_name_covered_by_cert(
     certificate: &str,
     names: &[String],
 ) -> Result<ServerName<'static>, TlsError> {

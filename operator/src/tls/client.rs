@@ -25,7 +25,7 @@ use tower::{Service, service_fn};
 
 use super::{
     CertKeyPair, PresentedCertificate, TlsError,
-    certificate::{build_root_store, first_name_in_sans, parse_chain},
+    certificate::{build_root_store, first_name_covered_by_cert, parse_chain},
 };
 
 /// The TLS configuration for connecting to the members of one cluster.
@@ -62,7 +62,7 @@ impl TlsClient {
         server: &str,
         names: &[String],
     ) -> Result<Self, TlsError> {
-        Self::from_server_name(authorities, own, first_name_in_sans(server, names)?)
+        Self::from_server_name(authorities, own, first_name_covered_by_cert(server, names)?)
     }
 
     fn from_server_name(

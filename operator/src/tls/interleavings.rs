@@ -63,7 +63,8 @@ impl RotationModel {
             legacy_fixtures::legacy_certificates(&[], now)
         } else {
             let signers = ClusterCas::new("demo", now).expect("authorities");
-            let first = ActiveCertificates::initial(&desired_certificates(&signers, true, now));
+            let first =
+                ActiveCertificates::issue_initial(&desired_certificates(&signers, true, now));
             (signers, first.expect("certificates"))
         };
         Self {
@@ -76,7 +77,7 @@ impl RotationModel {
         }
     }
 
-    fn latest_generation(&self) -> usize {
+    fn latest_history_index(&self) -> usize {
         self.history.len() - 1
     }
 
@@ -84,11 +85,15 @@ impl RotationModel {
         if let Some(after) = self.signers.rotate_if_due("demo", self.now).expect("signers") {
             self.signers = after;
         }
-        let current = &self.history[self.latest_generation()].1;
+        let current = &self.history[self.latest_history_index()].1;
         let id = current.ca_bundle_hash();
         let mut lists = self.lists.iter();
         let members_know = lists.all(|list| self.history[*list].1.ca_bundle_hash() == id);
-        let next = current.next_step(&desired_certificates(&self.signers, members_know, self.now));
+        let next = current.next_rotation_step(&desired_certificates(
+            &self.signers,
+            members_know,
+            self.now,
+        ));
         let next = next.expect("a step");
         if next != *current {
             self.history.push((self.now, next));
@@ -107,7 +112,7 @@ impl RotationModel {
     fn finish_rotation_and_wait(&mut self, days: i64) {
         for _ in 0..6 {
             self.reconcile();
-            self.lists = [self.latest_generation(); MEMBER_COUNT];
+            self.lists = [self.latest_history_index(); MEMBER_COUNT];
             self.advance_time(SignedDuration::from_mins(5));
             self.assert_mutual_trust();
         }
@@ -120,8 +125,8 @@ impl RotationModel {
             RotationEvent::Seconds(seconds) => {
                 self.advance_time(SignedDuration::from_secs(*seconds))
             }
-            RotationEvent::Restart(member) => self.lists[*member] = self.latest_generation(),
-            RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_generation(),
+            RotationEvent::Restart(member) => self.lists[*member] = self.latest_history_index(),
+            RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_history_index(),
             RotationEvent::ReplaceCa => {
                 self.signers = ClusterCas::new("demo", self.now).expect("authorities");
             }
@@ -129,7 +134,7 @@ impl RotationModel {
         }
     }
 
-    fn accepts(&mut self, list: &[String], presented: &CertKeyPair) -> bool {
+    fn is_signed_by_any(&mut self, list: &[String], presented: &CertKeyPair) -> bool {
         list.iter().any(|authority| {
             let key = (authority.clone(), presented.certificate.clone());
             let signed = self.signed.entry(key);
@@ -140,20 +145,23 @@ impl RotationModel {
     fn assert_mutual_trust(&mut self) {
         let in_files = self.files.map(|files| self.history[files].1.clone());
         let started = self.lists.map(|list| self.history[list].1.clone());
-        let operator = self.history[self.latest_generation()].1.clone();
+        let operator = self.history[self.latest_history_index()].1.clone();
         let (user, members) = in_files.split_last().expect("a user");
         for (member, start) in members.iter().zip(&started) {
             for client in [user, &operator] {
-                let accepted = self.accepts(&client.authorities, &member.server);
+                let accepted = self.is_signed_by_any(&client.authorities, &member.server);
                 assert!(accepted, "a client refuses a member");
             }
             for client in [&user.user, &operator.operator] {
-                assert!(self.accepts(&start.accepted, client), "a member refuses a client");
+                assert!(
+                    self.is_signed_by_any(&start.accepted, client),
+                    "a member refuses a client"
+                );
             }
             // Includes the member itself, because any peer may be at the same generation.
             for other in members {
                 for presented in [&other.peer, &other.peer_client] {
-                    let accepted = self.accepts(&start.peers_accepted, presented);
+                    let accepted = self.is_signed_by_any(&start.peers_accepted, presented);
                     assert!(accepted, "a member refuses another one");
                 }
             }

@@ -27,7 +27,7 @@ pub(super) fn legacy_certificates(
     now: Timestamp,
 ) -> (ClusterCas, ActiveCertificates) {
     let signers = ClusterCas { clients: legacy_cas(now), peers: legacy_cas(now) };
-    let first = ActiveCertificates::initial(&DesiredCertificates {
+    let first = ActiveCertificates::issue_initial(&DesiredCertificates {
         signers: &signers,
         own: None,
         names,

@@ -15,7 +15,7 @@ use crate::{
     resources::tls,
 };
 
-pub(super) fn keep_requiring_certificates(desired: &mut Desired, inputs: &DesiredStateInputs<'_>) {
+pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &DesiredStateInputs<'_>) {
     if desired.deleting || desired.requires_client_certificates() {
         return;
     }
@@ -73,7 +73,7 @@ mod tests {
     use crate::{
         api::EtcdCluster,
         observe::{LiveObjects, PodView},
-        validate::{MemberSetup, desired_state, resolve_valid_spec},
+        validate::{CurrentMemberConfig, desired_state, resolve_valid_spec},
     };
 
     /// Whether members keep requiring certificates when the spec disables TLS and the EtcdUsers have not been read yet.
@@ -92,7 +92,7 @@ mod tests {
             ..LiveObjects::default()
         };
         let inputs = DesiredStateInputs {
-            setup: &MemberSetup::from_status(&cluster, "cluster.local"),
+            setup: &CurrentMemberConfig::from_status(&cluster, "cluster.local"),
             live: &live,
             pods: &[(0, PodView { tls: Some(TlsMode::Required), ..PodView::default() })].into(),
             users: None,

@@ -9,9 +9,9 @@ use kube::ResourceExt;
 use super::{Desired, version_from_image};
 use crate::{
     api::EtcdCluster,
-    cluster::defaults::Defaults,
+    cluster::defaults::EtcdOptionDefaults,
     k8s::quantity,
-    observe::{LiveObjects, capacity, is_owned_by, minimum_size, requested_size},
+    observe::{LiveObjects, is_owned_by, minimum_pvc_size, pvc_capacity, requested_size},
     resources::{
         DEFAULTS_ANNOTATION, pod::ETCD_CONTAINER, stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
     },
@@ -19,19 +19,20 @@ use crate::{
 
 /// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". A missing
 /// annotation cannot mean this, because PVCs from earlier operator releases also lack the annotation.
-const ETCD_DEFAULTS_NAME: &str = "etcd";
+const BUILT_IN_DEFAULTS_MARKER: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
-    if let Some(image) = image_in_use(cluster, desired, live) {
+    if let Some(image) = image_if_version_rejected(cluster, desired, live) {
         desired.image = image;
     }
     desired.defaults = recorded_defaults(cluster, live, &desired.identity.uid);
-    if desired.defaults != Defaults::Etcd {
-        desired.options =
-            desired.defaults.apply_to(&desired.options, volume_bytes_for_quota(desired, live));
+    if desired.defaults != EtcdOptionDefaults::Etcd {
+        desired.options = desired
+            .defaults
+            .fill_in_etcd_options(&desired.options, volume_bytes_for_quota(desired, live));
     }
-    let name = desired.defaults.recorded_name().unwrap_or(ETCD_DEFAULTS_NAME);
+    let name = desired.defaults.recorded_name().unwrap_or(BUILT_IN_DEFAULTS_MARKER);
     desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), name.to_owned());
     let size = largest_spec_size(desired, live);
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
@@ -45,14 +46,20 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
     let earlier = live.claims.values().filter_map(|claim| {
         let recorded = claim.annotations().get(LARGEST_SPEC_SIZE_ANNOTATION).cloned().map(Quantity);
-        Some(quantity::smaller(recorded.as_ref().or(initial)?, requested_size(claim)?).clone())
+        Some(quantity::min_quantity(recorded.as_ref().or(initial)?, requested_size(claim)?).clone())
     });
-    earlier.fold(desired.storage_size.clone(), |one, other| quantity::larger(&one, &other).clone())
+    earlier.fold(desired.storage_size.clone(), |one, other| {
+        quantity::max_quantity(&one, &other).clone()
+    })
 }
 
 /// Returns the image to keep running when the spec's etcd version is rejected: the one in the StatefulSet. The image
 /// name cannot be rebuilt from the running version, because each registry may have its own tag format.
-fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) -> Option<String> {
+fn image_if_version_rejected(
+    cluster: &EtcdCluster,
+    desired: &Desired,
+    live: &LiveObjects,
+) -> Option<String> {
     let spec = &cluster.spec;
     let has_other_version =
         version_from_image(&spec.image).is_some_and(|it| it.to_string() != spec.version);
@@ -69,7 +76,7 @@ fn image_in_use(cluster: &EtcdCluster, desired: &Desired, live: &LiveObjects) ->
 }
 
 /// Returns the cluster's set of default etcd settings, as annotated on its StatefulSet, or else its ConfigMap or PVCs.
-fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> Defaults {
+fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> EtcdOptionDefaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
@@ -78,15 +85,15 @@ fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> De
     let mut claims = live.claims.values().chain(live.left.values());
     let on_claims = claims.find_map(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
     match name.or(on_claims) {
-        Some(name) if name == ETCD_DEFAULTS_NAME => Defaults::Etcd,
-        Some(name) => Defaults::from_recorded_name(&name),
-        None if is_joining(cluster) => Defaults::Joined,
-        None if is_new => Defaults::Bounded,
-        None => Defaults::Etcd,
+        Some(name) if name == BUILT_IN_DEFAULTS_MARKER => EtcdOptionDefaults::Etcd,
+        Some(name) => EtcdOptionDefaults::from_recorded_name(&name),
+        None if is_joining_external_cluster(cluster) => EtcdOptionDefaults::Joined,
+        None if is_new => EtcdOptionDefaults::Bounded,
+        None => EtcdOptionDefaults::Etcd,
     }
 }
 
-fn is_joining(cluster: &EtcdCluster) -> bool {
+fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
     let wants_join = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     let status = cluster.status.as_ref();
     wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
@@ -95,10 +102,10 @@ fn is_joining(cluster: &EtcdCluster) -> bool {
 /// Returns the volume size in bytes from which etcd's backend quota is computed. If the spec's size was raised, the new
 /// size counts once any volume has grown to it. If it was lowered, the old size counts, as volumes never shrink.
 fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects) -> i128 {
-    let requested = quantity::to_units(&desired.storage_size).unwrap_or_default();
+    let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
-        let before = minimum_size(claim).and_then(quantity::to_units);
-        let has = capacity(claim).and_then(quantity::to_units)?;
+        let before = minimum_pvc_size(claim).and_then(quantity::to_whole_units);
+        let has = pvc_capacity(claim).and_then(quantity::to_whole_units)?;
         Some(has.min(requested.max(before.unwrap_or_default())))
     });
     sizes.max().unwrap_or(requested)
@@ -145,7 +152,7 @@ mod tests {
     }
 
     /// Builds the StatefulSet and ConfigMap of a cluster created with `defaults`.
-    fn live_objects(cluster: &EtcdCluster, defaults: Defaults) -> LiveObjects {
+    fn live_objects(cluster: &EtcdCluster, defaults: EtcdOptionDefaults) -> LiveObjects {
         let mut desired = validate(cluster, "cluster.local").expect("a spec");
         desired.defaults = defaults;
         let set = stateful_set(&desired, 3, &desired.storage_size);
@@ -163,9 +170,9 @@ mod tests {
         let nothing = LiveObjects::default();
         assert_eq!(quota_mib(&new, &nothing), Some(256));
         assert_eq!(quota_mib(&bootstrapped, &nothing), None, "the defaults are no longer recorded");
-        let early = live_objects(&bootstrapped, Defaults::Etcd);
+        let early = live_objects(&bootstrapped, EtcdOptionDefaults::Etcd);
         assert_eq!((quota_mib(&new, &early), quota_mib(&bootstrapped, &early)), (None, None));
-        let mut later = live_objects(&bootstrapped, Defaults::Lasting);
+        let mut later = live_objects(&bootstrapped, EtcdOptionDefaults::Lasting);
         assert_eq!(quota_mib(&bootstrapped, &later), Some(256));
         later.config_map = None;
         assert_eq!(quota_mib(&bootstrapped, &later), Some(256), "deleted by hand");
@@ -176,7 +183,7 @@ mod tests {
         let mut cluster = cluster(json!({"clusterID": "c", "version": "3.6.16"}));
         (cluster.spec.version, cluster.spec.image) =
             ("3.6.16".to_owned(), "registry.k8s.io/etcd:3.6.16-0".to_owned());
-        let live = live_objects(&cluster, Defaults::Lasting);
+        let live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
         let before = desired_with_defaults(&cluster, &live);
         for (version, image) in [
             ("3.6.17", "registry.k8s.io/etcd:3.6.16-0"),
@@ -193,7 +200,7 @@ mod tests {
     #[tokio::test]
     async fn cluster_keeps_its_defaults_while_caches_are_stale() {
         let cluster = cluster(json!({"clusterID": "c"}));
-        let there = live_objects(&cluster, Defaults::Lasting);
+        let there = live_objects(&cluster, EtcdOptionDefaults::Lasting);
         let set = serde_json::to_vec(&there.stateful_set).expect("a StatefulSet");
         let config = serde_json::to_vec(&there.config_map).expect("a ConfigMap");
         let server = tower::service_fn(move |request: Request<Body>| {
@@ -212,7 +219,7 @@ mod tests {
     #[test]
     fn quota_grows_after_a_volume_is_expanded() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, Defaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
         cluster.spec.storage.size.0 = "8Gi".to_owned();
         let mut has = |capacity: &str| {
             let claim = json!({"status": {"capacity": {"storage": capacity}}});
@@ -228,7 +235,7 @@ mod tests {
     #[test]
     fn the_quota_stays_when_a_smaller_volume_is_refused() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, Defaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
         cluster.spec.storage.size.0 = "1Gi".to_owned();
         let claim = json!({
             "spec": {"resources": {"requests": {"storage": "8Gi"}}},
@@ -241,7 +248,7 @@ mod tests {
     #[test]
     fn the_largest_spec_size_ignores_claims_that_were_enlarged_from_outside() {
         let mut cluster = cluster(json!({"clusterID": "c"}));
-        let mut live = live_objects(&cluster, Defaults::Lasting);
+        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
         for (spec, recorded, requested, expected) in [
             ("1Gi", Some("1Gi"), "10Gi", "1Gi"),
             ("1Gi", None, "10Gi", "1Gi"),
@@ -269,7 +276,12 @@ mod tests {
     #[test]
     fn retained_volumes_keep_the_defaults_of_their_data() {
         let new = cluster(json!({}));
-        for defaults in [Defaults::Etcd, Defaults::Lasting, Defaults::Bounded, Defaults::Joined] {
+        for defaults in [
+            EtcdOptionDefaults::Etcd,
+            EtcdOptionDefaults::Lasting,
+            EtcdOptionDefaults::Bounded,
+            EtcdOptionDefaults::Joined,
+        ] {
             let earlier = desired_with_defaults(
                 &cluster(json!({"clusterID": "c"})),
                 &live_objects(&new, defaults),

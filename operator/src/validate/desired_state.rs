@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
-    client_certificates::keep_requiring_certificates, defaults::apply_defaults,
+    client_certificates::keep_client_certs_required, defaults::apply_defaults,
     validate_without_hash,
 };
 use crate::{
@@ -35,7 +35,7 @@ pub(crate) fn desired_state(
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
         (desired.version, desired.image) = (version, image);
     }
-    keep_requiring_certificates(&mut desired, inputs);
+    keep_client_certs_required(&mut desired, inputs);
     if let Some(certificates) = inputs.certificates {
         if desired.tls.is_some() && certificates.client.is_none() {
             check_can_run_without_tls(cluster, certificates)?;
@@ -52,7 +52,7 @@ pub(crate) fn desired_state(
     let initial = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
     let adopted = adopted_peer_mode(inputs.live).filter(|_| over_tls);
     let peers = setup.peers.or(adopted).unwrap_or(initial);
-    desired.peers = PeerListeners::for_transition(peers, over_tls);
+    desired.peers = PeerListeners::for_tls_migration(peers, over_tls);
     desired.identity.secure_peers = peers == PeerConnections::Secure;
     desired.template_hash = template_hash(&desired);
     Ok(if setup.may_go_back { apply_downgrade(desired) } else { desired })
@@ -96,12 +96,12 @@ fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::validate::last_valid_spec::check_strict_rules;
+    use crate::validate::last_valid_spec::check_newer_validation_rules;
 
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        check_strict_rules(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
+        check_newer_validation_rules(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::{
 
 /// How the members are currently configured. Taken from the EtcdCluster's status until the members have been queried.
 #[derive(Clone, Debug)]
-pub(crate) struct MemberSetup {
+pub(crate) struct CurrentMemberConfig {
     /// The Kubernetes cluster domain in the members' DNS names.
     pub(crate) domain: String,
     /// Whether peer connections use TLS. `None` before bootstrap.
@@ -28,7 +28,7 @@ pub(crate) struct EtcdRelease {
     pub(crate) image: String,
 }
 
-impl MemberSetup {
+impl CurrentMemberConfig {
     /// Reads the members' configuration from the cluster's status. Uses `domain` only if the cluster is new.
     pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
         let status = cluster.status.as_ref();
@@ -43,7 +43,7 @@ impl MemberSetup {
 }
 
 pub(crate) struct DesiredStateInputs<'a> {
-    pub(crate) setup: &'a MemberSetup,
+    pub(crate) setup: &'a CurrentMemberConfig,
     pub(crate) live: &'a LiveObjects,
     pub(crate) pods: &'a BTreeMap<u32, PodView>,
     /// The cluster's EtcdUsers, or `None` if the operator has not read them yet.

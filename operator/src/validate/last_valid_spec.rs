@@ -21,12 +21,12 @@ use crate::{
 
 /// The spec fields to copy from the last valid spec if the API server dropped them because an older CRD is installed.
 /// `bootstrap` is not copied, because it matters only when the cluster is created.
-const PRESERVED_FIELDS: [&str; 6] =
+const FIELDS_RESTORED_IF_PRUNED: [&str; 6] =
     ["tls", "networkPolicy", "backup", "defragmentation", "maintenance", "clientService"];
 
 /// The last valid spec of a cluster, as stored in JSON in the StatefulSet's `followed-spec` annotation.
 #[derive(Serialize, Deserialize)]
-struct RecordedSpec {
+struct StoredLastValidSpec {
     generation: Option<i64>,
     /// Fields of `spec` that an older CRD pruned from the EtcdCluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -62,14 +62,14 @@ pub(crate) fn resolve_valid_spec<'a>(
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let set = set.filter(|set| is_owned_by(*set, uid));
     let text = set.and_then(|set| set.annotations().get(LAST_VALID_SPEC_ANNOTATION));
-    let last = text.and_then(|text| serde_json::from_str::<RecordedSpec>(text).ok());
+    let last = text.and_then(|text| serde_json::from_str::<StoredLastValidSpec>(text).ok());
     let last_spec = last.as_ref().map(|it| &it.spec);
     match validate_without_hash(cluster, DEFAULT_DOMAIN)
-        .and_then(|_| check_strict_rules(cluster, last_spec))
+        .and_then(|_| check_newer_validation_rules(cluster, last_spec))
     {
         Ok(()) => Ok(restore_pruned_fields(cluster, last)),
         Err(invalid) => {
-            let earlier = last.and_then(|last| with_spec(cluster, last.spec));
+            let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
             let earlier = earlier.filter(|it| validate_without_hash(it, DEFAULT_DOMAIN).is_ok());
             let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
             if cluster.spec.storage.retention_policy == RetentionPolicy::Retain {
@@ -93,16 +93,16 @@ pub(crate) fn resolve_valid_spec<'a>(
 
 /// Checks the spec against the validation rules that were added in later operator releases. Ignores errors that are
 /// also in `last_valid_spec`, so that an operator upgrade cannot invalidate a running cluster's spec and stop repairs.
-pub(super) fn check_strict_rules(
+pub(super) fn check_newer_validation_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
 ) -> Result<(), InvalidSpec> {
-    let mut found = strict_spec_errors(&cluster.spec);
+    let mut found = newer_validation_errors(&cluster.spec);
     if found.is_empty() {
         return Ok(());
     }
     let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
-        Some(spec) => strict_spec_errors(&spec),
+        Some(spec) => newer_validation_errors(&spec),
         None if cluster.is_bootstrapped() => return Ok(()),
         None => Vec::new(),
     };
@@ -110,8 +110,8 @@ pub(super) fn check_strict_rules(
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
 }
 
-fn strict_spec_errors(spec: &EtcdClusterSpec) -> Vec<String> {
-    let windows = spec.maintenance.iter().flat_map(Maintenance::never_opening_warnings);
+fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<String> {
+    let windows = spec.maintenance.iter().flat_map(Maintenance::never_open_window_warnings);
     windows.chain(spec.cipher_suite_conflict()).collect()
 }
 
@@ -161,7 +161,10 @@ pub(crate) fn spec_for_backups<'a>(
     }
 }
 
-fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> LastValidSpec<'_> {
+fn restore_pruned_fields(
+    cluster: &EtcdCluster,
+    last: Option<StoredLastValidSpec>,
+) -> LastValidSpec<'_> {
     let Value::Object(mut spec) = json!(cluster.spec) else {
         return LastValidSpec { cluster: Cow::Borrowed(cluster), why: None, note: None };
     };
@@ -169,7 +172,7 @@ fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> L
     if let Some(mut last) = last {
         let was_dropped =
             last.generation == cluster.metadata.generation || was_pruned_by_old_crd(cluster);
-        for field in PRESERVED_FIELDS {
+        for field in FIELDS_RESTORED_IF_PRUNED {
             let name = field.to_owned();
             let is_lost = was_dropped || last.lost.contains(&name);
             if let Some(value) = last.spec.remove(field)
@@ -183,9 +186,11 @@ fn restore_pruned_fields(cluster: &EtcdCluster, last: Option<RecordedSpec>) -> L
     }
     let cluster = match lost.as_slice() {
         [] => Cow::Borrowed(cluster),
-        _ => with_spec(cluster, spec.clone()).map_or(Cow::Borrowed(cluster), Cow::Owned),
+        _ => {
+            cluster_with_json_spec(cluster, spec.clone()).map_or(Cow::Borrowed(cluster), Cow::Owned)
+        }
     };
-    let note = RecordedSpec { generation: cluster.metadata.generation, lost, spec };
+    let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };
     LastValidSpec {
         why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),
         note: serde_json::to_string(&note).ok(),
@@ -214,7 +219,7 @@ fn pruned_fields_message(lost: &[String]) -> String {
     )
 }
 
-fn with_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Option<EtcdCluster> {
+fn cluster_with_json_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Option<EtcdCluster> {
     let spec = serde_json::from_value(Value::Object(spec)).ok()?;
     Some(EtcdCluster { metadata: cluster.metadata.clone(), spec, status: cluster.status.clone() })
 }

@@ -16,7 +16,7 @@ use kube::ResourceExt;
 
 pub use crate::cluster::desired::Desired;
 pub(crate) use desired_state::desired_state;
-pub(crate) use inputs::{DesiredStateInputs, EtcdRelease, MemberSetup};
+pub(crate) use inputs::{CurrentMemberConfig, DesiredStateInputs, EtcdRelease};
 pub(crate) use last_valid_spec::{
     LastValidSpec, SpecForBackups, resolve_valid_spec, spec_for_backups,
 };
@@ -34,9 +34,9 @@ use crate::{
         },
     },
     cluster::{
-        defaults::Defaults,
-        desired::{DesiredTls, Downgrade, PeerListeners},
-        identity::{ClusterIdentity, MAINTENANCE_ANNOTATION, RECOVERY_ANNOTATION},
+        defaults::EtcdOptionDefaults,
+        desired::{DesiredTls, DowngradeTarget, PeerListeners},
+        identity::{ClusterIdentity, MAINTENANCE_ANNOTATION, RECOVER_QUORUM_ANNOTATION},
     },
     k8s::quantity,
     resources,
@@ -122,12 +122,12 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if !target.is_supported() {
         return Err(InvalidSpec::Unsupported { version: target });
     }
-    if quantity::to_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
+    if quantity::to_whole_units(&spec.storage.size).is_none_or(|bytes| bytes < 1) {
         let size = spec.storage.size.0.clone();
         return Err(InvalidSpec::StorageSize { size });
     }
     let (heartbeat, election) =
-        (spec.options.effective_heartbeat_ms(), spec.options.effective_election_ms());
+        (spec.options.effective_heartbeat_ms(), spec.options.effective_election_timeout_ms());
     if election < heartbeat.saturating_mul(5) {
         return Err(InvalidSpec::ElectionTimeout { election, heartbeat });
     }
@@ -143,7 +143,7 @@ fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired,
     let target = validate_fields(spec)?;
     let VersionChoice { version, version_refused, mut refused, downgrade, image } =
         choose_version(spec, running_versions(cluster.status.as_ref()), target)?;
-    let tls = match spec.tls.as_ref().map(tls_settings) {
+    let tls = match spec.tls.as_ref().map(validate_tls_options) {
         None => None,
         Some((tls, None)) => tls,
         Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
@@ -165,7 +165,7 @@ fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired,
         retention: spec.storage.retention_policy,
         resources: spec.resources.clone(),
         options: spec.options.clone(),
-        defaults: Defaults::Etcd,
+        defaults: EtcdOptionDefaults::Etcd,
         defragmentation: spec.defragmentation.unwrap_or_default(),
         maintenance: spec.maintenance.clone(),
         approved_at: cluster.annotations().get(MAINTENANCE_ANNOTATION).cloned(),
@@ -178,9 +178,9 @@ fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired,
         network_policy: spec.network_policy.clone(),
         client_service: spec.client_service.clone().unwrap_or_default(),
         claims: spec.storage.metadata.clone(),
-        pod_template: spec.pod_template.normalized(),
+        pod_template: spec.pod_template.with_spec_fields_hoisted(),
         template_hash: String::new(),
-        recovery_token: cluster.annotations().get(RECOVERY_ANNOTATION).cloned(),
+        recovery_token: cluster.annotations().get(RECOVER_QUORUM_ANNOTATION).cloned(),
         followed: None,
         generation: cluster.metadata.generation,
         deleting: cluster.metadata.deletion_timestamp.is_some(),
@@ -192,7 +192,7 @@ struct VersionChoice {
     version: EtcdVersion,
     version_refused: Option<VersionChangeError>,
     refused: Option<String>,
-    downgrade: Option<Downgrade>,
+    downgrade: Option<DowngradeTarget>,
     image: String,
 }
 
@@ -217,7 +217,7 @@ fn choose_version(
     let path = running.check_change_to(target);
     let (version, downgrade) = match (&target_image, path) {
         (Ok(image), Ok(())) if running.is_minor_downgrade(target) => {
-            (running.latest, Some(Downgrade { to: target, image: image.clone() }))
+            (running.latest, Some(DowngradeTarget { to: target, image: image.clone() }))
         }
         (Ok(_), Ok(())) => (target, None),
         _ => (running.latest, None),
@@ -233,7 +233,7 @@ fn choose_version(
 }
 
 /// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
-fn tls_settings(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
+fn validate_tls_options(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
     let is_name = |name: &&String| {
         let name = name.strip_prefix("*.").unwrap_or(name);
         ServerName::try_from(name).is_ok()
@@ -254,7 +254,7 @@ fn tls_settings(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec
 /// Sets the version and image in `desired` to the downgrade target. Call this once etcd is ready for the downgrade.
 #[must_use]
 pub fn apply_downgrade(mut desired: Desired) -> Desired {
-    if let Some(Downgrade { to, image }) = desired.downgrade.take() {
+    if let Some(DowngradeTarget { to, image }) = desired.downgrade.take() {
         (desired.version, desired.image) = (to, image);
         desired.template_hash = resources::template_hash(&desired);
     }

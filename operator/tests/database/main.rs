@@ -18,7 +18,9 @@ mod workload;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
-use operator::database::{Database, DatabaseMetadata, KeyHash, RewriteOptions, hash_kv, rewrite};
+use operator::database::{
+    Database, DatabaseMetadata, HashKvResult, RewriteOptions, hash_kv, rewrite,
+};
 use serde::{Deserialize, Serialize};
 
 /// The state that a real member reported when its snapshot was taken.
@@ -77,7 +79,7 @@ fn load_recordings() -> Vec<(String, Vec<u8>, ReportedState)> {
 async fn assert_snapshot_matches(name: &str, snapshot: Vec<u8>, answers: &ReportedState) {
     let (_, database) = open_in_memory(snapshot).await;
     let ReportedState { revision, compact_revision, .. } = *answers;
-    let all = KeyHash { revision, compact_revision, hash: answers.hashes[&revision] };
+    let all = HashKvResult { revision, compact_revision, hash: answers.hashes[&revision] };
     assert_eq!(hash_kv(&database).await.expect("a hash"), all, "{name}");
     let summary = DatabaseMetadata::read(&database).await.expect("a summary");
     assert_eq!(summary.authentication, answers.authentication, "{name}");
@@ -85,7 +87,7 @@ async fn assert_snapshot_matches(name: &str, snapshot: Vec<u8>, answers: &Report
         let edit = RewriteOptions { to: Some(revision), begin_at: None, compact: None };
         let (_, earlier) = rewrite_in_memory(&database, edit).await;
         let found = hash_kv(&earlier).await.expect("a hash");
-        let expected = KeyHash { revision, compact_revision, hash: expected };
+        let expected = HashKvResult { revision, compact_revision, hash: expected };
         assert_eq!(found, expected, "{name}");
     }
 }

@@ -6,7 +6,7 @@ use clap::Parser;
 use futures::{FutureExt, StreamExt, future::pending};
 use object_store::{ObjectStore, ObjectStoreExt, memory::InMemory, path::Path};
 use operator::{
-    agent::{Agent, AgentContext, ShutdownSignal, production_http_client},
+    agent::{AgentCommand, AgentContext, ShutdownSignal, production_http_client},
     backend::SystemClock,
     database::{Database, hash_kv},
 };
@@ -22,7 +22,7 @@ use super::{
 #[derive(Parser)]
 struct CommandLine {
     #[command(subcommand)]
-    agent: Agent,
+    agent: AgentCommand,
 }
 
 /// An in-memory backup store and staging directory for running the agent.

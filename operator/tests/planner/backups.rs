@@ -3,7 +3,9 @@
 use jiff::{SignedDuration, Timestamp};
 use operator::{
     api::{BackupOptions, BackupStatus, Continuous},
-    observe::{ArchiverView, BackupsView, DrillCluster, LatestBackup, Observed, PreUpgradeBackup},
+    observe::{
+        BackupsView, DrillCluster, LatestBackup, LogArchiverPodView, Observed, PreUpgradeBackup,
+    },
     plan::plan,
     validate::Desired,
 };
@@ -122,7 +124,10 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
 }
 
 /// Builds a cluster with continuous backup enabled and the given log archiver pod.
-fn with_continuous_backup(sketch: &str, follower: Option<ArchiverView>) -> (Desired, Observed) {
+fn with_continuous_backup(
+    sketch: &str,
+    follower: Option<LogArchiverPodView>,
+) -> (Desired, Observed) {
     let (desired, mut observed) = with_backups(sketch, 9, 9);
     let backups = observed.backups.as_mut().expect("backups");
     backups.options.continuous = Some(Continuous::default());
@@ -133,10 +138,10 @@ fn with_continuous_backup(sketch: &str, follower: Option<ArchiverView>) -> (Desi
 
 #[test]
 fn continuous_backup_runs_one_archiver_pod() {
-    let follower = |made_from: &str| ArchiverView {
+    let follower = |made_from: &str| LogArchiverPodView {
         uid: "f".into(),
         made_from: Some(made_from.into()),
-        ..ArchiverView::default()
+        ..LogArchiverPodView::default()
     };
     let planned = |sketch: &str, follower| {
         let (desired, observed) = with_continuous_backup(sketch, follower);
@@ -148,9 +153,9 @@ fn continuous_backup_runs_one_archiver_pod() {
     assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("now"))), [""; 0]);
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("before"))), [end]);
-    let evicted = ArchiverView { is_over: true, ..follower("now") };
+    let evicted = LogArchiverPodView { is_over: true, ..follower("now") };
     assert_eq!(planned(HEALTHY_CLUSTER, Some(evicted)), [end]);
-    let goes = |by| ArchiverView { gone_by: Some(by), ..follower("now") };
+    let goes = |by| LogArchiverPodView { gone_by: Some(by), ..follower("now") };
     assert_eq!(planned(HEALTHY_CLUSTER, Some(goes(NOW))), [""; 0]);
     let lost = goes(NOW - SignedDuration::from_mins(1));
     assert_eq!(planned(HEALTHY_CLUSTER, Some(lost)), [end], "its node does not answer");
@@ -163,10 +168,10 @@ fn continuous_backup_runs_one_archiver_pod() {
 #[test]
 fn archiver_that_cannot_resume_gets_one_full_backup() {
     let asked = NOW - SignedDuration::from_secs(20);
-    let lost = ArchiverView {
+    let lost = LogArchiverPodView {
         made_from: Some("now".into()),
         wants_backup: Some(asked),
-        ..ArchiverView::default()
+        ..LogArchiverPodView::default()
     };
     let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(lost));
     let due =
@@ -184,11 +189,11 @@ fn archiver_that_cannot_resume_gets_one_full_backup() {
 #[test]
 fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
     let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
-    let running = ArchiverView {
+    let running = LogArchiverPodView {
         made_from: Some("now".into()),
         wants_backup: ago(10),
         ip: Some("10.0.0.1".into()),
-        ..ArchiverView::default()
+        ..LogArchiverPodView::default()
     };
     let planned = |created, completed| {
         let (desired, mut observed) =
@@ -208,10 +213,10 @@ fn an_agent_that_writes_the_log_during_its_backup_is_not_restarted() {
 #[test]
 fn backups_for_the_log_back_off() {
     let is_planned = |in_a_row: i64, minutes_ago: i64| {
-        let lost = ArchiverView {
+        let lost = LogArchiverPodView {
             made_from: Some("now".into()),
             wants_backup: Some(NOW),
-            ..ArchiverView::default()
+            ..LogArchiverPodView::default()
         };
         let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(lost));
         let backups = observed.backups.as_mut().expect("backups");
@@ -236,11 +241,11 @@ fn backups_for_the_log_back_off() {
 fn backup_request_lost_with_its_pod_is_recreated() {
     let ago = |minutes| Some(NOW - SignedDuration::from_mins(minutes));
     let is_planned = |silent_minutes, backup_minutes| {
-        let waiting = ArchiverView {
+        let waiting = LogArchiverPodView {
             made_from: Some("now".into()),
             silent_since: ago(silent_minutes),
             ip: Some("10.0.0.1".into()),
-            ..ArchiverView::default()
+            ..LogArchiverPodView::default()
         };
         let (desired, mut observed) = with_continuous_backup(HEALTHY_CLUSTER, Some(waiting));
         let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");

@@ -3,8 +3,8 @@
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::Time};
 use operator::{
-    execute::Outcome,
-    observe::{EarlierCluster, Observed, UnownedObject, VolumeReachability},
+    execute::ActionOutcome,
+    observe::{DeletedCluster, Observed, UnownedObject, VolumeReachability},
     plan::{
         Action, DataLoss, Plan, RemovalReason, RestartReason,
         audit::{AuditFinding, audit},
@@ -251,7 +251,7 @@ fn cluster_resuming_from_size_0_is_not_reported_as_lost() {
     let first = plan(&desired, &observed, NOW);
     let told = first.waiting.as_ref().expect("a reason").to_string();
     assert!(!told.contains("delete the EtcdCluster"), "{told}");
-    let status = report::compute_status(&desired, &observed, &first, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &first, &ActionOutcome::Nothing, NOW);
     assert_eq!(status.conditions[0].reason, "Resuming");
 }
 
@@ -274,7 +274,7 @@ fn approval_after_quorum_returns_does_not_apply_to_the_next_outage() {
     );
     let status = |observed: &Observed| {
         let plan = plan(&desired, observed, NOW);
-        report::compute_status(&desired, observed, &plan, &Outcome::Nothing, NOW)
+        report::compute_status(&desired, observed, &plan, &ActionOutcome::Nothing, NOW)
     };
     let told = status(&observed);
     assert_eq!(told.unused_approvals, 1);
@@ -299,7 +299,7 @@ fn an_approval_does_not_count_for_an_outage_that_began_after_it() {
     observed.status.lost_at_index = Some(41);
     let plan = plan(&desired, &observed, NOW);
     assert!(!print(&plan).contains("forced"));
-    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
     assert_eq!(status.unused_approvals, 1);
     assert_eq!(status.lost_at_index, Some(42));
 }
@@ -311,7 +311,8 @@ fn approval_applies_to_an_outage_that_began_during_an_observation() {
     observed.status.lost_at_index = Some(41);
     let desired = Desired { recovery_token: None, ..approved.clone() };
     let plan = plan(&desired, &observed, NOW);
-    observed.status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    observed.status =
+        report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
     assert_eq!(observed.status.lost_at_index, Some(42));
     assert!(audited_plan_summary(&approved, &observed).contains("forced"));
 }
@@ -354,11 +355,11 @@ fn volumes_left_by_a_recovery_are_retained() {
     assert!(!first.contains("delete the volume"), "{first}");
     assert!(first.contains("keep volume"), "{first}");
     for claim in observed.claims.values_mut() {
-        claim.kept = Some(operator::observe::DataRetention::Volume);
+        claim.kept = Some(operator::observe::DroppedMemberDataRetention::Volume);
     }
     assert!(audited_plan_summary(&desired, &observed).contains("delete the volume of member 1"));
     for claim in observed.claims.values_mut() {
-        claim.kept = Some(operator::observe::DataRetention::Claim);
+        claim.kept = Some(operator::observe::DroppedMemberDataRetention::Claim);
     }
     assert!(audited_plan_summary(&desired, &observed).contains("add member 1 as learner"));
 }
@@ -371,7 +372,7 @@ fn volumes_are_retained_before_force_new_cluster() {
         let line = audited_plan_summary(&desired, &observed);
         assert!(line.contains(&format!("of the former member {ordinal}")), "{line}");
         let claim = observed.claims.get_mut(&ordinal).expect("a claim");
-        claim.kept = Some(operator::observe::DataRetention::Volume);
+        claim.kept = Some(operator::observe::DroppedMemberDataRetention::Volume);
     }
     assert!(!audited_plan_summary(&desired, &observed).contains("keep volume"));
 }
@@ -406,7 +407,7 @@ fn unrelated_config_map_keys_are_not_counted_as_members() {
 fn bootstrap_waits_while_an_earlier_clusters_volumes_exist() {
     let (desired, mut observed) = read("want 3 on 3.5.21");
     observed.earlier =
-        Some(EarlierCluster { uid: "77".into(), claims: vec!["data-77-demo-0".into()] });
+        Some(DeletedCluster { uid: "77".into(), claims: vec!["data-77-demo-0".into()] });
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(
         print(&plan),
@@ -456,7 +457,7 @@ fn pvc_recreated_under_a_running_pod_is_not_recorded_as_its_volume() {
     observed.claims.get_mut(&2).expect("a claim").created = Some(NOW);
     let plan = plan(&desired, &observed, NOW);
     assert!(print(&plan).contains("add member 3 as learner"));
-    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
     assert_eq!(status.members[2].volume.as_deref(), Some("u"));
 }
 

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use operator::{
     api::EtcdClusterStatus,
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::{ClaimView, Observed, PodView},
     plan::{Action, Precondition, RestartReason, Task, audit::audit, plan},
     report,
@@ -25,7 +25,13 @@ fn audited_action(desired: &Desired, observed: &Observed) -> Option<Action> {
 }
 
 fn planned_status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
-    report::compute_status(desired, observed, &plan(desired, observed, NOW), &Outcome::Nothing, NOW)
+    report::compute_status(
+        desired,
+        observed,
+        &plan(desired, observed, NOW),
+        &ActionOutcome::Nothing,
+        NOW,
+    )
 }
 
 /// A recreated PVC that waits for its first consumer.

@@ -1,7 +1,7 @@
 //! Tests planning a downgrade to the previous etcd minor release.
 
 use operator::{
-    cluster::desired::Downgrade,
+    cluster::desired::DowngradeTarget,
     etcd::DatabaseStatus,
     observe::Observed,
     plan::{audit::audit, plan},
@@ -13,7 +13,7 @@ use super::sketch::{NOW, read};
 /// Builds a cluster that is downgrading from 3.6.17 to 3.5.36, with databases in the storage version `format`.
 fn downgrading_cluster(sketch: &str, format: &str) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
-    desired.downgrade = Some(Downgrade {
+    desired.downgrade = Some(DowngradeTarget {
         to: "3.5.36".parse().expect("a version"),
         image: "etcd:v3.5.36".to_owned(),
     });

@@ -140,7 +140,7 @@ fn unfenced_member_restarts_even_without_quorum() {
         demo-2 voter";
     check(released, "3 pods, 3 configs, restart the pod of member 1: it is no longer fenced");
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
-    let file = member_config::started_member_file(&desired, 1, 1);
+    let file = member_config::config_for_started_member(&desired, 1, 1);
     observed.config = Some([("demo-1.yaml".to_owned(), member_config::with_fence(&file))].into());
     let mut fenced = desired.clone();
     fenced.fenced = vec!["demo-1".to_owned()];

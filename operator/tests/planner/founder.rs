@@ -42,7 +42,7 @@ fn config_is_refreshed_once_the_bootstrap_config_is_replaced() {
     observed.pods.get_mut(&0).expect("there").started = Some(NOW - SignedDuration::from_hours(1));
     assert!(plans_config_refresh(&desired, &observed), "the pod's age must not matter");
     let first = [(0, desired.identity.bootstrap_member_id(0))].into();
-    observed.config = Some(member_config::bootstrap_files(&desired, &first));
+    observed.config = Some(member_config::bootstrap_config_files(&desired, &first));
     assert!(
         !plans_config_refresh(&desired, &observed),
         "a refresh would mount the bootstrap config again"

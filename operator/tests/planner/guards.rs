@@ -4,7 +4,7 @@ use operator::{
     api::TlsMode,
     cluster::desired::{DesiredTls, RestoreSource},
     etcd::DatabaseStatus,
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::{JoinTarget, JoinTargetCluster, Membership, Observed, PreRestoreBackup, RestoreView},
     plan::{Action, Gate, RestartReason, Task, Waiting, audit::audit, plan},
     report,
@@ -187,14 +187,14 @@ fn a_restore_is_not_complete_while_the_old_cluster_answers() {
     let (desired, mut observed) = cluster_with_restore(PreRestoreBackup::Done, None);
     let claim = observed.claims.get_mut(&0).expect("a claim");
     (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
-    let (_, member) = desired.identity.restored_ids("b", Some(&"c".to_owned()));
+    let (_, member) = desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
     observed.config =
         Some(member_config::config_files(&desired, &[(0, member)].into(), &[0].into()));
     let status = report::compute_status(
         &desired,
         &observed,
         &plan(&desired, &observed, NOW),
-        &Outcome::Nothing,
+        &ActionOutcome::Nothing,
         NOW,
     );
     assert_eq!(status.cluster_id.as_deref(), Some("c"));
@@ -339,7 +339,7 @@ fn a_cluster_without_pvcs_reports_the_retention_policy_of_its_spec() {
     let (desired, mut observed) = two_voters_with("");
     observed.claims.clear();
     let plan = plan(&desired, &observed, NOW);
-    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
     assert_eq!(status.retention_policy, Some(desired.retention));
 }
 

@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 use operator::{
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::{Membership, Observed},
     plan::plan,
     report,
@@ -143,7 +143,7 @@ fn learner_scaled_to_zero_is_reported_as_stopped() {
     desired.size = 0;
     observed.pods.clear();
     let plan = plan(&desired, &observed, NOW);
-    let status = report::compute_status(&desired, &observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
     let available = status.conditions.iter().find(|it| it.type_ == "Available");
     assert_eq!(available.expect("the condition").reason, "Stopped");
 }

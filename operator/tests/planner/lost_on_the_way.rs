@@ -2,7 +2,7 @@
 
 use operator::{
     cluster::desired::RestoreSource,
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::{ClaimView, Observed, PreRestoreBackup, RestoreRequest, RestoreView},
     plan::{RestoreStep, Task, Waiting, audit::audit, plan},
     report,
@@ -27,7 +27,8 @@ fn a_recovery_ends_when_its_survivor_loses_its_data_and_needs_a_new_approval() {
     observed.config = Some(member_config::force_new_cluster_file(&desired, 0, 0x10, 1));
     let waits = plan(&desired, &observed, NOW);
     assert_eq!((&waits.config, &waits.action), (&None, &None));
-    observed.status = report::compute_status(&desired, &observed, &waits, &Outcome::Nothing, NOW);
+    observed.status =
+        report::compute_status(&desired, &observed, &waits, &ActionOutcome::Nothing, NOW);
 
     let advises = plan(&desired, &observed, NOW);
     assert_eq!(audit(&desired, &observed, &advises), []);
@@ -55,7 +56,7 @@ fn restored_member_without_data() -> (Desired, Observed) {
     let (desired, mut observed) = cluster_with_restore(&sketch, Some("c"));
     let claim = observed.claims.get_mut(&0).expect("a PVC");
     (claim.restored, claim.replaces) = (Some("b".to_owned()), Some("c".to_owned()));
-    let (_, id) = desired.identity.restored_ids("b", claim.replaces.as_ref());
+    let (_, id) = desired.identity.restored_cluster_and_member_id("b", claim.replaces.as_ref());
     observed.config = Some(member_config::config_files(&desired, &[(0, id)].into(), &[0].into()));
     (desired, observed)
 }

@@ -1,7 +1,7 @@
 //! Tests for clusters with external members: tolerating them, joining their cluster, and leaving it.
 
 use operator::{
-    etcd::{Member, MemberReport},
+    etcd::{Member, MemberStatusResponse},
     observe::{JoinTarget, JoinTargetCluster, JoinTargetMember, Membership},
     plan::{Plan, plan},
     report,
@@ -257,7 +257,7 @@ pub(super) fn plan_join(change: impl FnOnce(&mut Desired, &mut JoinTargetCluster
         })
         .collect();
     let says = members.iter().map(|member| {
-        let report = MemberReport {
+        let report = MemberStatusResponse {
             member_id: member.id,
             cluster_id: 0xc,
             leader: Some(0xe0),

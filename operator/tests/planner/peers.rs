@@ -37,7 +37,7 @@ fn set_tls_peer_url(desired: &Desired, observed: &mut Observed, ordinal: usize) 
         panic!("the membership is unknown");
     };
     let number = u32::try_from(ordinal).expect("few");
-    members[ordinal].peer_urls = vec![desired.identity.peer_url_with_tls(number, true)];
+    members[ordinal].peer_urls = vec![desired.identity.peer_url_for_tls_mode(number, true)];
 }
 
 /// Returns the ordinal of the member whose peer URL the plan changes to HTTPS.

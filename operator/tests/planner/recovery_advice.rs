@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::{
     api::{Continuous, MemberStatus},
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::Observed,
     plan::plan,
     report,
@@ -45,8 +45,8 @@ fn enable_continuous_backup(observed: &mut Observed, revision: Option<i64>) {
 /// same order.
 fn message_and_approvals(desired: &Desired, observed: &Observed) -> (String, Vec<String>) {
     let plan = plan(desired, observed, NOW);
-    let approvals =
-        report::compute_status(desired, observed, &plan, &Outcome::Nothing, NOW).pending_approvals;
+    let approvals = report::compute_status(desired, observed, &plan, &ActionOutcome::Nothing, NOW)
+        .pending_approvals;
     let approvals: Vec<String> = approvals
         .into_iter()
         .map(|it| format!("{}={}", it.annotation, it.value.expect("a value")))

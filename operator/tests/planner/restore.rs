@@ -4,10 +4,10 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::MemberStatus,
-    cluster::{defaults::Defaults, desired::RestoreSource},
-    execute::Outcome,
+    cluster::{defaults::EtcdOptionDefaults, desired::RestoreSource},
+    execute::ActionOutcome,
     observe::{
-        AgentPod, AgentState, DataRetention, EarlierCluster, Membership, Observed,
+        AgentPod, AgentState, DeletedCluster, DroppedMemberDataRetention, Membership, Observed,
         PreRestoreBackup, RestoreView,
     },
     plan::{Action, RestoreStep, Task, Waiting, audit::audit, plan},
@@ -80,7 +80,7 @@ fn backup_larger_than_the_quota_is_not_restored() {
     source.size = Some(300 << 20);
     assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
     desired.options.quota_backend_bytes = Some(256 << 20);
-    desired.defaults = Defaults::Lasting;
+    desired.defaults = EtcdOptionDefaults::Lasting;
     let refused = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = refused.to_string();
     assert!(
@@ -96,15 +96,16 @@ fn the_cluster_id_is_recorded_before_the_first_member_starts() {
     observed.claims.get_mut(&0).expect("a claim").restored = Some("b".into());
     let records = plan(&desired, &observed, NOW);
     assert_eq!((records.replicas, &records.config), (None, &None));
-    observed.status = report::compute_status(&desired, &observed, &records, &Outcome::Nothing, NOW);
-    let (cluster, member) = desired.identity.restored_ids("b", None);
+    observed.status =
+        report::compute_status(&desired, &observed, &records, &ActionOutcome::Nothing, NOW);
+    let (cluster, member) = desired.identity.restored_cluster_and_member_id("b", None);
     assert_eq!(observed.status.cluster_id, Some(format!("{cluster:x}")));
 
     observed.restore = None;
     let starts = plan(&desired, &observed, NOW);
     let file = &starts.config.expect("a configuration")["demo-0.yaml"];
     assert_eq!((starts.replicas, member_config::member_id(file)), (Some(1), Some(member)));
-    assert!(member_config::joins_existing(file));
+    assert!(member_config::joins_existing_cluster(file));
 
     observed.claims.clear();
     let lost = plan(&desired, &observed, NOW);
@@ -183,7 +184,8 @@ fn first_member_starts_a_new_cluster_once_all_pods_are_gone() {
     claim.restored = Some("b".into());
     claim.replaces = Some("c".into());
     let starts = step(&observed);
-    let (cluster, member) = desired.identity.restored_ids("b", Some(&"c".to_owned()));
+    let (cluster, member) =
+        desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
     let files = starts.config.expect("a configuration");
     let ids: Vec<_> = files.values().map(|it| member_config::member_id(it)).collect();
     assert_eq!((starts.replicas, ids), (Some(1), vec![Some(member)]));
@@ -194,7 +196,7 @@ fn first_member_starts_a_new_cluster_once_all_pods_are_gone() {
     assert_eq!(step(&observed).replicas, Some(1));
     observed.membership = Membership::Known { cluster_id: cluster, members: vec![] };
     let status =
-        report::compute_status(&desired, &observed, &step(&observed), &Outcome::Nothing, NOW);
+        report::compute_status(&desired, &observed, &step(&observed), &ActionOutcome::Nothing, NOW);
     assert_eq!(status.cluster_id, Some(format!("{cluster:x}")));
 }
 
@@ -236,7 +238,7 @@ fn same_backup_can_be_restored_twice() {
 fn restore_is_blocked_by_volumes_of_an_earlier_cluster() {
     let (desired, mut observed) = cluster_with_restore("want 3 on 3.5.21", None);
     observed.earlier =
-        Some(EarlierCluster { uid: "before".into(), claims: vec!["data-before-demo-0".into()] });
+        Some(DeletedCluster { uid: "before".into(), claims: vec!["data-before-demo-0".into()] });
     let refused = plan(&desired, &observed, NOW);
     assert_eq!((refused.restoring, refused.replicas), (None, None));
     let why = refused.waiting.expect("a reason");
@@ -276,7 +278,7 @@ fn a_restore_without_a_backup_retains_the_volume_of_a_deleted_pvc_before_it_stop
     let step = plan(&desired, &observed, NOW);
     assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 0, .. })), "{step:?}");
     assert_ne!(step.replicas, Some(0));
-    observed.claims.get_mut(&0).expect("a claim").kept = Some(DataRetention::Volume);
+    observed.claims.get_mut(&0).expect("a claim").kept = Some(DroppedMemberDataRetention::Volume);
     assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
 }
 
@@ -295,7 +297,7 @@ fn volumes_without_a_backup_are_retained_before_a_restore() {
     let step = plan(&desired, &observed, NOW);
     assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 1, .. })));
     assert_eq!(audit(&desired, &observed, &step), []);
-    observed.claims.get_mut(&1).expect("a claim").kept = Some(DataRetention::Volume);
+    observed.claims.get_mut(&1).expect("a claim").kept = Some(DroppedMemberDataRetention::Volume);
     assert_eq!(plan(&desired, &observed, NOW).restoring, Some(RestoreStep::Fetch));
 }
 
@@ -355,7 +357,7 @@ fn with_restored_first_member(text: &str) -> (Desired, Observed) {
     let (desired, mut observed) = with_in_place_restore(&text, PreRestoreBackup::Done);
     observed.status.members = (0..3)
         .map(|ordinal| MemberStatus {
-            name: desired.identity.member(ordinal),
+            name: desired.identity.member_name(ordinal),
             id: format!("1{ordinal}"),
             ..MemberStatus::default()
         })
@@ -363,7 +365,7 @@ fn with_restored_first_member(text: &str) -> (Desired, Observed) {
     let claim = observed.claims.get_mut(&0).expect("a claim");
     claim.restored = Some("b".into());
     claim.replaces = Some("c".into());
-    let (_, member) = desired.identity.restored_ids("b", Some(&"c".to_owned()));
+    let (_, member) = desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
     let files = member_config::config_files(&desired, &[(0, member)].into(), &[0].into());
     observed.config = Some(files);
     (desired, observed)
@@ -414,7 +416,8 @@ fn restore_can_be_aborted_if_the_first_member_fails_to_start() {
     observed.stateful_set.as_mut().expect("a set").replicas = 0;
     let waits = plan(&desired, &observed, NOW);
     assert_eq!((waits.replicas, &waits.config), (Some(0), &None));
-    observed.status = report::compute_status(&desired, &observed, &waits, &Outcome::Nothing, NOW);
+    observed.status =
+        report::compute_status(&desired, &observed, &waits, &ActionOutcome::Nothing, NOW);
     let back = plan(&desired, &observed, NOW);
     assert_eq!(back.replicas, Some(0));
     observed.config = back.config;
@@ -460,7 +463,8 @@ fn failed_restore_message_explains_how_to_abort() {
     observed.restore.as_mut().expect("a view").pod = with_pod.restore.expect("a view").pod;
     let told = |observed: &mut Observed| {
         let step = plan(&desired, observed, NOW);
-        observed.status = report::compute_status(&desired, observed, &step, &Outcome::Nothing, NOW);
+        observed.status =
+            report::compute_status(&desired, observed, &step, &ActionOutcome::Nothing, NOW);
         step.waiting.expect("a reason").to_string()
     };
     let first = told(&mut observed);

@@ -5,7 +5,7 @@ use operator::{
     api::{BackupWaitReason, RestorePhase, restore_target::RestoreTarget},
     cluster::desired::RestoreSource,
     etcd::DatabaseStatus,
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::{
         AgentPod, AgentState, Membership, Observed, PreRestoreBackup, RestoreRequest, RestoreView,
     },
@@ -54,8 +54,13 @@ impl RestoreFixture {
     fn reconcile(&mut self, minutes: i64) -> Plan {
         let now = NOW + SignedDuration::from_mins(minutes);
         let plan = plan(&self.desired, &self.observed, now);
-        self.observed.status =
-            report::compute_status(&self.desired, &self.observed, &plan, &Outcome::Nothing, now);
+        self.observed.status = report::compute_status(
+            &self.desired,
+            &self.observed,
+            &plan,
+            &ActionOutcome::Nothing,
+            now,
+        );
         plan
     }
 
@@ -227,7 +232,8 @@ fn a_completed_restore_reports_the_revision_and_time_that_it_reached() {
     (claim.restored, claim.replaces) = (Some("b".into()), Some("c".into()));
     cluster.observed.config = cluster.reconcile(1).config;
     assert_eq!(cluster.restore_phase(), Some(RestorePhase::Restoring));
-    let (cluster_id, _) = cluster.desired.identity.restored_ids("b", Some(&"c".to_owned()));
+    let (cluster_id, _) =
+        cluster.desired.identity.restored_cluster_and_member_id("b", Some(&"c".to_owned()));
     cluster.observed.membership = Membership::Known { cluster_id, members: Vec::new() };
     cluster.reconcile(2);
     let restore = cluster.observed.status.restore.expect("a restore");

@@ -3,7 +3,7 @@
 use operator::{
     api::Defragmentation,
     etcd::DatabaseStatus,
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::Observed,
     plan::{audit::audit, plan},
     report,
@@ -136,7 +136,7 @@ fn nospace_alarm_is_disarmed_once_every_database_has_room() {
         &desired,
         &observed,
         &plan(&desired, &observed, NOW),
-        &Outcome::Nothing,
+        &ActionOutcome::Nothing,
         NOW,
     );
     let mut conditions = told.conditions.iter();

@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::{EtcdClusterStatus, Phase},
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::{Membership, Observed},
     plan::plan,
     report,
@@ -23,7 +23,7 @@ const THREE_VOTERS: &str = "want 3 on 3.5.21 bootstrapped
 
 fn planned_status(desired: &Desired, observed: &Observed) -> EtcdClusterStatus {
     let plan = plan(desired, observed, NOW);
-    report::compute_status(desired, observed, &plan, &Outcome::Nothing, NOW)
+    report::compute_status(desired, observed, &plan, &ActionOutcome::Nothing, NOW)
 }
 
 fn condition_fields(status: &EtcdClusterStatus, kind: &str) -> (String, String, String) {

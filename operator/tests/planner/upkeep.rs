@@ -2,7 +2,7 @@
 
 use operator::{
     api::{Maintenance, MaintenanceWindow},
-    execute::Outcome,
+    execute::ActionOutcome,
     observe::Observed,
     plan::{audit::audit, plan},
     report,
@@ -28,7 +28,7 @@ fn condition_fields(
     kind: &str,
 ) -> (String, String, String) {
     let plan = plan(desired, observed, NOW);
-    let status = report::compute_status(desired, observed, &plan, &Outcome::Nothing, NOW);
+    let status = report::compute_status(desired, observed, &plan, &ActionOutcome::Nothing, NOW);
     let condition = status.conditions.into_iter().find(|it| it.type_ == kind).expect("told");
     (condition.status, condition.reason, condition.message)
 }

@@ -30,7 +30,7 @@ pub enum Error {
 }
 
 impl Error {
-    pub fn for_path(path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub fn wrap_io_error_for(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |why| Self::File(path.to_owned(), why)
     }
 }

@@ -26,13 +26,13 @@ const PREDICATE_METHODS: [&str; 10] = [
 
 /// The position of a guard in its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Guard {
+pub struct ConditionSpan {
     pub line: usize,
     pub bytes: Range<usize>,
 }
 
 /// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
-pub fn find_guards(source: &str) -> syn::Result<Vec<Guard>> {
+pub fn find_guards(source: &str) -> syn::Result<Vec<ConditionSpan>> {
     let mut finder = GuardFinder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);
     finder.0.sort_by_key(|guard| (guard.bytes.start, guard.bytes.end));
@@ -40,7 +40,7 @@ pub fn find_guards(source: &str) -> syn::Result<Vec<Guard>> {
     Ok(finder.0)
 }
 
-struct GuardFinder(Vec<Guard>);
+struct GuardFinder(Vec<ConditionSpan>);
 
 impl GuardFinder {
     /// Records a Boolean expression, or each operand if it is a conjunction or disjunction.
@@ -60,7 +60,7 @@ impl GuardFinder {
             Expr::Let(_) | Expr::Lit(_) => {}
             _ => {
                 let span = condition.span();
-                self.0.push(Guard { line: span.start().line, bytes: span.byte_range() });
+                self.0.push(ConditionSpan { line: span.start().line, bytes: span.byte_range() });
             }
         }
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{error::Error, guards};
 
-const SWITCH_SOURCE: &str = include_str!("switch.rs");
+const MUTANT_SWITCH_SOURCE: &str = include_str!("switch.rs");
 
 /// A mutation that forces one guard (a Boolean condition) to be always true or always false.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -28,7 +28,7 @@ pub struct Mutant {
 pub fn all_mutants(paths: &[PathBuf]) -> Result<Vec<Mutant>, Error> {
     let (mut mutants, mut seen) = (Vec::new(), BTreeSet::new());
     for file in source_files(paths)? {
-        if seen.insert(fs::canonicalize(&file).map_err(Error::for_path(&file))?) {
+        if seen.insert(fs::canonicalize(&file).map_err(Error::wrap_io_error_for(&file))?) {
             mutants.extend(mutants_in_file(&file)?);
         }
     }
@@ -40,8 +40,8 @@ fn source_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     for path in paths {
         if path.is_dir() {
             let entries = fs::read_dir(path).and_then(|it| it.map(|it| Ok(it?.path())).collect());
-            let mut entries: Vec<PathBuf> = entries.map_err(Error::for_path(path))?;
-            entries.retain(|it| it.is_dir() || is_product_code(it));
+            let mut entries: Vec<PathBuf> = entries.map_err(Error::wrap_io_error_for(path))?;
+            entries.retain(|it| it.is_dir() || is_non_test_rust_file(it));
             entries.sort();
             files.extend(source_files(&entries)?);
         } else {
@@ -51,12 +51,12 @@ fn source_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     Ok(files)
 }
 
-fn is_product_code(file: &Path) -> bool {
+fn is_non_test_rust_file(file: &Path) -> bool {
     file.extension().is_some_and(|it| it == "rs") && !file.ends_with("tests.rs")
 }
 
 fn mutants_in_file(file: &Path) -> Result<Vec<Mutant>, Error> {
-    let source = fs::read_to_string(file).map_err(Error::for_path(file))?;
+    let source = fs::read_to_string(file).map_err(Error::wrap_io_error_for(file))?;
     let guards = guards::find_guards(&source).map_err(|why| Error::Syntax(file.to_owned(), why))?;
     let both = guards.iter().flat_map(|guard| [(guard, false), (guard, true)]);
     let mutants = both.map(|(guard, forced)| Mutant {
@@ -70,7 +70,7 @@ fn mutants_in_file(file: &Path) -> Result<Vec<Mutant>, Error> {
 }
 
 /// Draws a uniform random sample of `count` mutants and returns it in source order.
-pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
+pub fn sample_mutants(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
     let mut chosen: Vec<usize> = (0..population.len()).collect();
     chosen.shuffle(&mut SmallRng::seed_from_u64(seed));
     chosen.truncate(count);
@@ -81,21 +81,23 @@ pub fn sample(population: &[Mutant], count: usize, seed: u64) -> Vec<Mutant> {
 /// Instruments the source files in place. A mutant's ID is its index in `mutants`.
 pub fn instrument_files(mutants: &[Mutant], crate_root: &Path) -> Result<(), Error> {
     // A wrong path must not leave the source half instrumented.
-    fs::read(crate_root).map_err(Error::for_path(crate_root))?;
+    fs::read(crate_root).map_err(Error::wrap_io_error_for(crate_root))?;
     let numbered: Vec<_> = mutants.iter().enumerate().collect();
     for of_one_file in numbered.chunk_by(|(_, a), (_, b)| a.file == b.file) {
-        edit_file(&of_one_file[0].1.file, |source| wrap_guards(source, of_one_file))?;
+        edit_file(&of_one_file[0].1.file, |source| instrument_conditions(source, of_one_file))?;
     }
-    edit_file(crate_root, |source| format!("{source}\nmod mutation_switch {{\n{SWITCH_SOURCE}}}\n"))
+    edit_file(crate_root, |source| {
+        format!("{source}\nmod mutation_switch {{\n{MUTANT_SWITCH_SOURCE}}}\n")
+    })
 }
 
 fn edit_file(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), Error> {
-    let source = fs::read_to_string(file).map_err(Error::for_path(file))?;
-    fs::write(file, change(source)).map_err(Error::for_path(file))
+    let source = fs::read_to_string(file).map_err(Error::wrap_io_error_for(file))?;
+    fs::write(file, change(source)).map_err(Error::wrap_io_error_for(file))
 }
 
 /// Wraps each guard in a call to `mutation_switch::guard`, without changing line numbers.
-fn wrap_guards(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
+fn instrument_conditions(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
     let mut insertions = Vec::new();
     for (id, Mutant { bytes, forced, .. }) in mutants {
         let call = format!("crate::mutation_switch::guard({id}, {forced}, ");

@@ -17,7 +17,7 @@ use clap::Parser;
 
 use crate::{
     error::{Error, RESULTS_FILE},
-    results::Results,
+    results::MutationResults,
     stage::StageLimits,
 };
 
@@ -73,24 +73,25 @@ fn run(command: Command) -> Result<(), Error> {
                 return Err(Error::AlreadyInstrumented);
             }
             let population = instrument::all_mutants(&paths)?;
-            let mutants = instrument::sample(&population, mutants, seed);
+            let mutants = instrument::sample_mutants(&population, mutants, seed);
             instrument::instrument_files(&mutants, &crate_root)?;
-            Results { population: population.len(), mutants, stages: Vec::new() }.save()
+            MutationResults { population: population.len(), mutants, stages: Vec::new() }.save()
         }
         Command::Stage { name, jobs, tries } => {
-            let mut results = Results::load()?;
+            let mut results = MutationResults::load()?;
             let lines = io::stdin().lines().collect::<Result<Vec<_>, _>>();
-            let mut commands = lines.map_err(Error::for_path(Path::new("standard input")))?;
+            let mut commands =
+                lines.map_err(Error::wrap_io_error_for(Path::new("standard input")))?;
             commands.retain(|line| !line.trim().is_empty());
             let limits =
                 StageLimits { jobs: jobs.get(), tries: tries.map_or(usize::MAX, usize::from) };
-            let stage = stage::run(name, &commands, &results.survivors(), &limits)?;
+            let stage = stage::run_stage(name, &commands, &results.uncaught_mutant_ids(), &limits)?;
             results.stages.push(stage);
             results.save()
         }
-        Command::Report => match write!(io::stdout(), "{}", Results::load()?) {
+        Command::Report => match write!(io::stdout(), "{}", MutationResults::load()?) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            written => written.map_err(Error::for_path(Path::new("standard output"))),
+            written => written.map_err(Error::wrap_io_error_for(Path::new("standard output"))),
         },
     }
 }

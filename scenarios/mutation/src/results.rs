@@ -15,16 +15,16 @@ use crate::{
 };
 
 #[derive(Debug, Deserialize, Serialize)]
-pub struct Results {
+pub struct MutationResults {
     /// The number of mutants that the sample was drawn from.
     pub population: usize,
     pub mutants: Vec<Mutant>,
-    pub stages: Vec<Stage>,
+    pub stages: Vec<StageResult>,
 }
 
 /// The results of running one set of commands against the mutants that survived all earlier stages.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct Stage {
+pub struct StageResult {
     pub name: String,
     /// The IDs of the mutants that would have changed their condition's value during a passing run without mutation.
     pub reached: BTreeSet<usize>,
@@ -32,7 +32,7 @@ pub struct Stage {
     pub caught: BTreeMap<usize, String>,
 }
 
-impl Results {
+impl MutationResults {
     pub fn load() -> Result<Self, Error> {
         match fs::read(RESULTS_FILE) {
             Ok(json) => Ok(serde_json::from_slice(&json)?),
@@ -43,10 +43,10 @@ impl Results {
 
     pub fn save(&self) -> Result<(), Error> {
         fs::write(RESULTS_FILE, serde_json::to_vec_pretty(self)?)
-            .map_err(Error::for_path(Path::new(RESULTS_FILE)))
+            .map_err(Error::wrap_io_error_for(Path::new(RESULTS_FILE)))
     }
 
-    pub fn survivors(&self) -> Vec<usize> {
+    pub fn uncaught_mutant_ids(&self) -> Vec<usize> {
         let is_caught = |id: &usize| self.stages.iter().any(|it| it.caught.contains_key(id));
         (0..self.mutants.len()).filter(|id| !is_caught(id)).collect()
     }
@@ -61,7 +61,7 @@ impl Results {
     }
 }
 
-impl fmt::Display for Results {
+impl fmt::Display for MutationResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (id, Mutant { file, line, guard, forced, .. }) in self.mutants.iter().enumerate() {
             writeln!(f, "{id:3} {}:{line}: `{guard}` is always {forced}", file.display())?;
@@ -71,6 +71,6 @@ impl fmt::Display for Results {
         for stage in &self.stages {
             writeln!(f, "{} caught by {}", stage.caught.len(), stage.name)?;
         }
-        writeln!(f, "{} survived", self.survivors().len())
+        writeln!(f, "{} survived", self.uncaught_mutant_ids().len())
     }
 }

@@ -13,7 +13,7 @@ use std::{
     thread,
 };
 
-use crate::{error::Error, results::Stage};
+use crate::{error::Error, results::StageResult};
 
 const SIGKILL: i32 = 9;
 
@@ -29,12 +29,12 @@ struct PassingCommand<'a> {
     reached: BTreeSet<usize>,
 }
 
-pub fn run(
+pub fn run_stage(
     name: String,
     commands: &[String],
     survivors: &[usize],
     limits: &StageLimits,
-) -> Result<Stage, Error> {
+) -> Result<StageResult, Error> {
     let baselines = parallel_filter_map(commands, limits.jobs, |command| run_baseline(command))?;
     eprintln!("{} of {} commands pass without a mutant", baselines.len(), commands.len());
     if baselines.is_empty() {
@@ -54,16 +54,17 @@ pub fn run(
         Ok(None)
     })?;
     let reached = baselines.into_iter().flat_map(|it| it.reached).collect();
-    Ok(Stage { name, reached, caught: caught.into_iter().collect() })
+    Ok(StageResult { name, reached, caught: caught.into_iter().collect() })
 }
 
 fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
-    let log = tempfile::NamedTempFile::new().map_err(Error::for_path(&std::env::temp_dir()))?;
+    let log =
+        tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
     if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
         eprintln!("skipped, because it fails without a mutant: {command}");
         return Ok(None);
     }
-    let ids = fs::read_to_string(&log).map_err(Error::for_path(log.path()))?;
+    let ids = fs::read_to_string(&log).map_err(Error::wrap_io_error_for(log.path()))?;
     let reached = ids.lines().filter_map(|it| it.parse().ok()).collect();
     Ok(Some(PassingCommand { command, reached }))
 }

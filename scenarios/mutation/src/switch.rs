@@ -9,7 +9,7 @@ use std::{
 
 static ACTIVE_MUTANT: LazyLock<Option<usize>> =
     LazyLock::new(|| env::var("MUTANT").ok()?.parse().ok());
-static IS_LOGGING: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
+static LOGS_REACHED_MUTANTS: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
 static LOGGED_MUTANTS: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Returns `forced` if mutant `id` is active, and the guard's `original` value otherwise.

@@ -13,10 +13,13 @@ use clap::{Args, ColorChoice, Parser, Subcommand};
 
 pub use crate::report::run::WorldKind;
 pub use args::{
-    adapter::{AnyOperator, Card, TryAdapter},
-    run::Run,
-    search::{Ci, Fuzz, GeneratorKind, Merge, Planted, Shrink, Sweep, WriteShardResult},
-    soak::{Compare, Soak},
+    adapter::{AdapterOptions, ScoreCardArgs, TestAdapterArgs},
+    run::RunArgs,
+    search::{
+        CiArgs, FuzzArgs, GeneratorKind, MergeArgs, PlantedArgs, ShouldWriteShardResult,
+        ShrinkArgs, SweepArgs,
+    },
+    soak::{CompareArgs, SoakArgs},
 };
 
 pub use crate::compat::cli::*;
@@ -50,41 +53,41 @@ With RUST_LOG=info (or debug, or operator=debug) the operator's logs go to stand
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Lists the built-in scenarios, or those in the given files.
-    List(List),
+    List(ListArgs),
     /// Runs scenarios.
     #[command(after_help = EXIT_CODES_HELP)]
-    Run(Run),
+    Run(RunArgs),
     /// Reruns a scenario from a reproduce command or a report.
     #[command(after_help = EXIT_CODES_HELP)]
-    Replay(Replay),
+    Replay(ReplayArgs),
     /// Runs each seed in two processes and compares the traces.
     #[command(after_help = EXIT_CODES_HELP)]
     CheckDeterminism(CheckDeterminism),
     /// Generates scenarios with random faults from seeds, and runs them until one fails.
     #[command(after_help = EXIT_CODES_HELP)]
-    Fuzz(Fuzz),
+    Fuzz(FuzzArgs),
     /// Runs the CI suite: built-in scenarios, saved failures, then fuzzing.
     #[command(after_help = EXIT_CODES_HELP)]
-    Ci(Ci),
+    Ci(CiArgs),
     /// Merges the results of a fuzzing campaign's shards into one report, with one entry per cause of failure.
     #[command(after_help = EXIT_CODES_HELP)]
-    Merge(Merge),
+    Merge(MergeArgs),
     /// Runs the same scenarios against one or more operators, and prints a score card for each.
-    Card(Card),
+    Card(ScoreCardArgs),
     /// Tests an adapter: creates one cluster and shows the values that the adapter reads from it.
-    Adapter(TryAdapter),
+    Adapter(TestAdapterArgs),
     /// Shrinks a failing scenario to a minimal one that still fails.
-    Shrink(Shrink),
+    Shrink(ShrinkArgs),
     /// Runs a scenario once for every point at which a fault could be injected.
     #[command(after_help = EXIT_CODES_HELP)]
-    Sweep(Sweep),
+    Sweep(SweepArgs),
     /// Lists the planted operator bugs, or checks that the harness detects them (mutation testing).
-    Planted(Planted),
+    Planted(PlantedArgs),
     /// Runs a soak test: one long-lived cluster with faults and periodic reports.
     #[command(after_help = EXIT_CODES_HELP)]
-    Soak(Soak),
+    Soak(SoakArgs),
     /// Compares the results of two soak runs side by side.
-    Compare(Compare),
+    Compare(CompareArgs),
     /// Shows every sentence that a scenario file may contain.
     Language,
     /// Prints a shell completion script: source <(scenarios completion bash)
@@ -101,7 +104,7 @@ pub enum Command {
 
 /// Options of `scenarios list`.
 #[derive(Debug, Args)]
-pub struct List {
+pub struct ListArgs {
     /// Scenario files or names, such as 'tls-*'. Defaults to all built-in scenarios.
     pub scenarios: Vec<String>,
     /// Print one line per scenario.
@@ -117,7 +120,7 @@ pub struct List {
 
 /// Options of `scenarios replay`.
 #[derive(Debug, Args)]
-pub struct Replay {
+pub struct ReplayArgs {
     /// The reproduce command that a run printed, in quotes, or a file that contains it: saved output, a report, or a
     /// scenario found by fuzzing.
     #[arg(value_name = "LINE|FILE")]

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Cluster, ObservationWithEndpoint, User};
 
 /// The JSON pointer into the EtcdCluster spec for each kind of change.
-const SPEC_FIELDS: [(ClusterChange, &str); 5] = [
+const SPEC_POINTER_BY_CHANGE: [(ClusterChange, &str); 5] = [
     (ClusterChange::Size, "/size"),
     (ClusterChange::Version, "/version"),
     (ClusterChange::Memory, "/resources/limits/memory"),
@@ -78,7 +78,7 @@ pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -
 /// Converts a patch of an EtcdCluster's spec into a patch for another operator's resource. `None` if unsupported.
 pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
     let (change, value) =
-        SPEC_FIELDS.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
+        SPEC_POINTER_BY_CHANGE.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
     let template = adapter.change.get(change)?;
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }

@@ -6,10 +6,10 @@ use chaos::{
 use kube::api::DeleteParams;
 
 use super::{
-    Context, User,
+    KubeErrorContext, User,
     manual_edits::{PODS, PVCS},
 };
-use crate::oracles::advice::{Advice, SimulatedUser};
+use crate::oracles::advice::{RecommendedCommand, SimulatedUser};
 
 impl User {
     pub(crate) async fn update_advice_state(
@@ -21,7 +21,7 @@ impl User {
     }
 
     /// Returns the next command, recommended by the cluster's status, that the simulated user should run now, if any.
-    pub(crate) fn due_advice(&self, resource: &ObservedCluster) -> Option<Advice> {
+    pub(crate) fn take_due_advice(&self, resource: &ObservedCluster) -> Option<RecommendedCommand> {
         self.advice.lock().take_due_advice(resource, self.elapsed())
     }
 
@@ -31,9 +31,10 @@ impl User {
         let kind = match kind {
             "pod" => PODS,
             "pvc" => PVCS,
-            _ => return Err(self.unsupported(&doing)),
+            _ => return Err(self.unsupported_in_world_error(&doing)),
         };
-        let deleted = self.api(kind).delete(name, &DeleteParams::default()).await;
+        let deleted =
+            self.namespaced_dynamic_api(kind).delete(name, &DeleteParams::default()).await;
         ignore_not_found_or_conflict(deleted.map(drop)).context(&doing)
     }
 }

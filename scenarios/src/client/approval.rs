@@ -10,7 +10,7 @@ use operator::cluster::identity::RESTART_ANNOTATION;
 use serde_json::{Value, json};
 
 use super::{
-    Context, User, UserResult,
+    KubeErrorContext, User, UserResult,
     manual_edits::{PODS, merge_patch},
 };
 
@@ -18,13 +18,13 @@ use super::{
 pub(super) type ApprovalAnnotation = (String, String);
 
 impl User {
-    pub(crate) async fn approve(&self, cluster: &str) -> WorldResult {
-        let (key, value) = self.requested_approval(cluster).await?;
-        self.annotate(cluster, &key, Some(value)).await
+    pub(crate) async fn set_requested_approval(&self, cluster: &str) -> WorldResult {
+        let (key, value) = self.read_requested_approval(cluster).await?;
+        self.annotate_cluster(cluster, &key, Some(value)).await
     }
 
     pub(crate) async fn save_approval(&self, cluster: &str) -> WorldResult {
-        *self.saved_approval.lock() = Some(self.requested_approval(cluster).await?);
+        *self.saved_approval.lock() = Some(self.read_requested_approval(cluster).await?);
         Ok(())
     }
 
@@ -32,10 +32,10 @@ impl User {
     pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };
-        self.annotate(cluster, &key, Some(value)).await
+        self.annotate_cluster(cluster, &key, Some(value)).await
     }
 
-    async fn requested_approval(&self, cluster: &str) -> UserResult<ApprovalAnnotation> {
+    async fn read_requested_approval(&self, cluster: &str) -> UserResult<ApprovalAnnotation> {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         parse_approval(&found.data["status"]).ok_or_else(|| WorldOperationError::Kubernetes {
             doing: "find the approval that the status requests".to_owned(),
@@ -44,7 +44,7 @@ impl User {
     }
 
     /// Sets an annotation on the EtcdCluster, or removes it if `value` is `None`.
-    pub(crate) async fn annotate(
+    pub(crate) async fn annotate_cluster(
         &self,
         cluster: &str,
         key: &str,
@@ -56,10 +56,11 @@ impl User {
 
     /// Sets the restart annotation on all member pods, like `kubectl annotate pod -l`.
     pub(crate) async fn request_member_restarts(&self, cluster: &str) -> WorldResult {
-        let found = pods::list_members(self.world.kube(), &self.namespace, cluster, None).await?;
+        let found =
+            pods::list_member_pods(self.world.kube(), &self.namespace, cluster, None).await?;
         let patch = json!({"metadata": {"annotations": {RESTART_ANNOTATION: ""}}});
         for (pod, _) in found {
-            let patched = merge_patch(&self.api(PODS), &pod.name, &patch).await;
+            let patched = merge_patch(&self.namespaced_dynamic_api(PODS), &pod.name, &patch).await;
             patched.context("annotate the members' pods")?;
         }
         Ok(())
@@ -75,7 +76,7 @@ fn parse_approval(status: &Value) -> Option<ApprovalAnnotation> {
         .flat_map(|message| message.split('`').skip(1).step_by(2))
         .filter(|command| command.starts_with("kubectl annotate "))
         .filter_map(|command| command.split(' ').next_back()?.split_once('='))
-        .min_by_key(|(key, _)| *key != operator::cluster::identity::RECOVERY_ANNOTATION)
+        .min_by_key(|(key, _)| *key != operator::cluster::identity::RECOVER_QUORUM_ANNOTATION)
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
 }
 

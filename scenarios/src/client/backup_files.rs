@@ -1,6 +1,6 @@
 //! Checks that each backup manifest on a simulated volume has its snapshot. Snapshot contents are not inspected.
 
-use chaos::observation::ForbiddenAct;
+use chaos::observation::ForbiddenBehavior;
 use futures::{FutureExt, TryStreamExt};
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use serde_json::Value;
@@ -8,34 +8,34 @@ use simulator::etcd::Disk;
 
 /// Returns a violation for each manifest whose snapshot is missing or has the wrong size.
 #[must_use]
-pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenAct> {
+pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenBehavior> {
     // In-memory file operations complete immediately.
-    scan_manifests(&*volume.files()).now_or_never().unwrap_or_default()
+    scan_manifests(&*volume.non_etcd_files()).now_or_never().unwrap_or_default()
 }
 
 /// Whether `path` exists on the volume.
 #[must_use]
 pub fn has_file(volume: &Disk, path: &str) -> bool {
     let Ok(path) = Path::parse(path) else { return false };
-    let found = async { volume.files().head(&path).await.is_ok() };
+    let found = async { volume.non_etcd_files().head(&path).await.is_ok() };
     found.now_or_never().unwrap_or_default()
 }
 
-async fn scan_manifests(files: &dyn ObjectStore) -> Vec<ForbiddenAct> {
+async fn scan_manifests(files: &dyn ObjectStore) -> Vec<ForbiddenBehavior> {
     let listed = files.list(None).try_collect::<Vec<_>>().await;
     let mut violations = Vec::new();
     for file in listed.unwrap_or_default() {
         let manifest = file.location;
         if manifest.as_ref().ends_with(".json")
-            && let Some(why) = check_manifest(files, &manifest).await
+            && let Some(why) = describe_snapshot_mismatch(files, &manifest).await
         {
-            violations.push(ForbiddenAct::HalfABackup(format!("{manifest} {why}")));
+            violations.push(ForbiddenBehavior::HalfABackup(format!("{manifest} {why}")));
         }
     }
     violations
 }
 
-async fn check_manifest(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
+async fn describe_snapshot_mismatch(files: &dyn ObjectStore, manifest: &Path) -> Option<String> {
     let text = files.get(manifest).await.ok()?.bytes().await.ok()?;
     let fields: Value = serde_json::from_slice(&text).ok()?;
     let (path, size) = (fields["path"].as_str()?, fields["size"].as_u64()?);
@@ -58,7 +58,7 @@ mod tests {
     fn manifest_without_its_snapshot_is_incomplete() {
         let disk = Disk::new();
         let put = |path: &str, content: &'static [u8]| {
-            let files = disk.files();
+            let files = disk.non_etcd_files();
             let put = async { files.put(&Path::from(path), content.into()).await.is_ok() };
             assert_eq!(put.now_or_never(), Some(true));
         };

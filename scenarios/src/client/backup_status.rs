@@ -11,7 +11,7 @@ use serde_json::Value;
 use simulator::{etcd::Disk, kubernetes::api::resource::PERSISTENT_VOLUME_CLAIMS};
 
 use super::{
-    BACKUP_PVC_NAME, Context, User, UserResult, backup_files::has_file, kubernetes_error,
+    BACKUP_PVC_NAME, KubeErrorContext, User, UserResult, backup_files::has_file, kubernetes_error,
     manual_edits::ETCD_BACKUPS,
 };
 
@@ -33,12 +33,13 @@ impl User {
     }
 
     async fn list_backups(&self) -> UserResult<Vec<Arc<Value>>> {
-        let found = match self.api(ETCD_BACKUPS).list(&ListParams::default()).await {
-            Ok(found) => found.items,
-            // This operator release has no EtcdBackup CRD.
-            Err(Error::Api(status)) if status.code == 404 => Vec::new(),
-            Err(error) => return Err(kubernetes_error("list the EtcdBackups", error)),
-        };
+        let found =
+            match self.namespaced_dynamic_api(ETCD_BACKUPS).list(&ListParams::default()).await {
+                Ok(found) => found.items,
+                // This operator release has no EtcdBackup CRD.
+                Err(Error::Api(status)) if status.code == 404 => Vec::new(),
+                Err(error) => return Err(kubernetes_error("list the EtcdBackups", error)),
+            };
         let objects = found.into_iter().map(|it| serde_json::to_value(it).map(Arc::new));
         objects.collect::<Result<_, _>>().context("read the EtcdBackups")
     }
@@ -64,7 +65,7 @@ impl User {
 
     /// Reads the EtcdBackups directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
     fn read_simulated_backups(&self) -> Option<Vec<Arc<Value>>> {
-        self.world.kubernetes()?.with_api(|api| {
+        self.world.kubernetes()?.with_api_server_state(|api| {
             let kind = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdBackup")?;
             Some(api.list(&kind, Some(NAMESPACE)))
         })
@@ -88,7 +89,8 @@ impl User {
     pub(super) fn backup_disk(&self) -> Option<Disk> {
         let (kubernetes, pods) = (self.world.kubernetes()?, self.world.pods()?);
         let claims = &PERSISTENT_VOLUME_CLAIMS;
-        let claim = kubernetes.with_api(|api| api.get(claims, NAMESPACE, BACKUP_PVC_NAME))?;
-        pods.runtime.disk(claim["spec"]["volumeName"].as_str()?)
+        let claim =
+            kubernetes.with_api_server_state(|api| api.get(claims, NAMESPACE, BACKUP_PVC_NAME))?;
+        pods.runtime.persistent_volume_disk(claim["spec"]["volumeName"].as_str()?)
     }
 }

@@ -15,15 +15,15 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Cluster, Context, User, UserResult, kubernetes_error,
+    Cluster, KubeErrorContext, User, UserResult, kubernetes_error,
     manual_edits::{ETCD_BACKUPS, ETCD_CLUSTERS, PVCS, merge_patch},
 };
 
 const BACKUP_MARKER_KEY: &str = "scenarios/backed-up";
 
 /// How long an etcd request is retried, since the cluster may briefly have no leader.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+const ETCD_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const ETCD_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
 pub(super) struct RequestedBackup {
@@ -60,7 +60,8 @@ impl User {
                 "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "5Gi"}},
             },
         });
-        create_if_absent(&self.api(PVCS), claim, "create a volume for backups").await
+        create_if_absent(&self.namespaced_dynamic_api(PVCS), claim, "create a volume for backups")
+            .await
     }
 
     /// Enables backups and drills (restore tests) on the same cron schedule.
@@ -76,7 +77,9 @@ impl User {
     }
 
     pub(super) async fn patch_cluster(&self, name: &str, patch: Value) -> WorldResult {
-        merge_patch(&self.api(ETCD_CLUSTERS), name, &patch).await.context("patch the EtcdCluster")
+        merge_patch(&self.namespaced_dynamic_api(ETCD_CLUSTERS), name, &patch)
+            .await
+            .context("patch the EtcdCluster")
     }
 
     /// Creates an EtcdBackup. First writes a new value to `BACKUP_MARKER_KEY`, which the backup must then contain.
@@ -89,13 +92,18 @@ impl User {
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
             "spec": {"clusterRef": {"name": cluster.name}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}},
         });
-        create_if_absent(&self.api(ETCD_BACKUPS), backup, "create the EtcdBackup").await?;
+        create_if_absent(
+            &self.namespaced_dynamic_api(ETCD_BACKUPS),
+            backup,
+            "create the EtcdBackup",
+        )
+        .await?;
         *self.last_backup.lock() = Some(RequestedBackup { name, content });
         Ok(())
     }
 
     async fn put_backup_marker(&self, value: String) -> WorldResult {
-        self.retry_etcd(async |client| {
+        self.retry_etcd_request(async |client| {
             client.put(BACKUP_MARKER_KEY, value.clone(), None).await.map(drop)
         })
         .await
@@ -111,7 +119,7 @@ impl User {
     /// Sets the `restore` annotation. `to` is a backup name or `@REVISION`.
     pub(super) async fn request_restore(&self, name: &str, to: &str) -> WorldResult {
         let id = self.cluster_id(name).await?;
-        self.annotate(name, "etcd.etcd.io/restore", Some(format!("{id}/{to}"))).await?;
+        self.annotate_cluster(name, "etcd.etcd.io/restore", Some(format!("{id}/{to}"))).await?;
         *self.requested_restore.lock() = Some(RequestedRestore { name: name.to_owned(), id });
         Ok(())
     }
@@ -126,7 +134,11 @@ impl User {
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {
-        let found = self.api(ETCD_CLUSTERS).get(name).await.context("read the EtcdCluster")?;
+        let found = self
+            .namespaced_dynamic_api(ETCD_CLUSTERS)
+            .get(name)
+            .await
+            .context("read the EtcdCluster")?;
         Ok(found.data["status"]["clusterID"].as_str().unwrap_or_default().to_owned())
     }
 
@@ -137,7 +149,7 @@ impl User {
     }
 
     /// Returns the `spec.bootstrap` for a point-in-time recovery up to the last archived write.
-    pub(crate) fn log_bootstrap_spec(&self, cluster: &str) -> Value {
+    pub(crate) fn point_in_time_bootstrap_spec(&self, cluster: &str) -> Value {
         let of = format!("{}/{cluster}", self.namespace);
         json!({"restore": {"cluster": of, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}}})
     }
@@ -147,8 +159,11 @@ impl User {
         let Some(backup) = self.last_backup.lock().clone() else {
             return Ok(Some("no backup was requested".to_owned()));
         };
-        let found =
-            self.api(ETCD_BACKUPS).get(&backup.name).await.context("read the EtcdBackup")?;
+        let found = self
+            .namespaced_dynamic_api(ETCD_BACKUPS)
+            .get(&backup.name)
+            .await
+            .context("read the EtcdBackup")?;
         let status = &found.data["status"];
         let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
         let (phase, message) = (text("phase"), text("message"));
@@ -164,7 +179,7 @@ impl User {
             let value = response.kvs().first().map(|it| it.value().to_vec());
             Ok(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
         };
-        let found = self.retry_etcd(read).await?;
+        let found = self.retry_etcd_request(read).await?;
         Ok((found != expected).then(|| {
             let found = found.as_deref().unwrap_or("nothing").to_owned();
             let expected = expected.as_deref().unwrap_or("nothing");
@@ -174,8 +189,8 @@ impl User {
         }))
     }
 
-    /// Runs `request` on a new etcd client, retrying until it succeeds or `RETRY_TIMEOUT` passes.
-    pub(super) async fn retry_etcd<T>(
+    /// Runs `request` on a new etcd client, retrying until it succeeds or `ETCD_RETRY_TIMEOUT` passes.
+    pub(super) async fn retry_etcd_request<T>(
         &self,
         request: impl AsyncFn(&mut Etcd) -> Result<T, etcd_client::Error>,
     ) -> UserResult<T> {
@@ -186,12 +201,12 @@ impl User {
                 let mut client = self.endpoint.open(0).await?;
                 request(&mut client).await.map_err(|error| error.to_string())
             };
-            let why = match timeout(ATTEMPT_TIMEOUT, attempt).await {
+            let why = match timeout(ETCD_ATTEMPT_TIMEOUT, attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(why)) => why,
-                Err(_) => format!("no response within {ATTEMPT_TIMEOUT:?}"),
+                Err(_) => format!("no response within {ETCD_ATTEMPT_TIMEOUT:?}"),
             };
-            if started.elapsed() >= RETRY_TIMEOUT {
+            if started.elapsed() >= ETCD_RETRY_TIMEOUT {
                 return Err(WorldOperationError::Etcd(why));
             }
             sleep(Duration::from_millis(250)).await;

@@ -33,7 +33,7 @@ pub enum VolumeRetention {
 }
 
 impl Cluster {
-    pub(crate) fn spec(&self) -> Value {
+    pub(crate) fn to_etcd_cluster_spec(&self) -> Value {
         let retention = match self.volumes {
             VolumeRetention::Kept => "Retain",
             VolumeRetention::Deleted => "Delete",

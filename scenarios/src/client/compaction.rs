@@ -15,14 +15,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const COMPACTED_ERROR: &str = "compacted";
 
 impl User {
-    pub(crate) async fn delete_history_keys(&self, history: u32) -> WorldResult {
+    pub(crate) async fn delete_keys_of_client_history(&self, history: u32) -> WorldResult {
         let all = DeleteOptions::new().with_prefix();
         let keys = key_prefix(history);
         let delete = async |mut client: Client| client.delete(keys, Some(all)).await.map(drop);
         self.request_with_timeout(delete).await
     }
 
-    pub(crate) async fn compact(&self) -> WorldResult {
+    pub(crate) async fn compact_etcd(&self) -> WorldResult {
         self.request_with_timeout(async |mut client: Client| {
             let now = client.get("scenarios/compact", None).await?;
             let revision = now.header().map_or(0, |header| header.revision());

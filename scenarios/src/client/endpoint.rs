@@ -15,7 +15,7 @@ use tokio::time::timeout;
 pub(super) const CLIENT_PORT: u16 = 2379;
 
 /// The client endpoint that the EtcdCluster's status last reported.
-pub(super) struct Endpoint {
+pub(super) struct EtcdEndpointConnector {
     dialer: MemberDialer,
     /// Connects to members with an EtcdUser's client certificate, instead of the cluster's own client Secret.
     app_dialer: MemberDialer,
@@ -25,9 +25,9 @@ pub(super) struct Endpoint {
 }
 
 /// How long the EtcdCluster's endpoint has to answer a test read. After that, clients use the external members.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Endpoint {
+impl EtcdEndpointConnector {
     pub(super) fn new(world: Arc<dyn World>, namespace: &str) -> Self {
         Self {
             dialer: MemberDialer::new(Arc::clone(&world), namespace),
@@ -75,7 +75,7 @@ impl Endpoint {
     }
 }
 
-impl Connector for Endpoint {
+impl Connector for EtcdEndpointConnector {
     fn open(&self, _client: u32) -> BoxFuture<Result<Client, String>> {
         let dial =
             |endpoint: ClientEndpoint| self.dialer.dial(&endpoint, &endpoint.host, endpoint.port);
@@ -102,5 +102,5 @@ async fn client_if_serving(dialled: BoxFuture<Result<Client, String>>) -> Option
         client.get("scenarios/serving", None).await.ok()?;
         Some(client)
     };
-    timeout(PROBE_TIMEOUT, probe).await.ok().flatten()
+    timeout(ENDPOINT_PROBE_TIMEOUT, probe).await.ok().flatten()
 }

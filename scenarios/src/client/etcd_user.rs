@@ -11,10 +11,11 @@ use tokio::time::timeout;
 use tonic::Code;
 
 use super::{
-    Cluster, Context, User, UserResult, backups::create_if_absent, manual_edits::ResourceType,
+    Cluster, KubeErrorContext, User, UserResult, backups::create_if_absent,
+    manual_edits::GroupVersionKindPlural,
 };
 
-const ETCD_USERS: ResourceType = ("etcd.etcd.io", "v1alpha1", "EtcdUser", "etcdusers");
+const ETCD_USERS: GroupVersionKindPlural = ("etcd.etcd.io", "v1alpha1", "EtcdUser", "etcdusers");
 
 /// The name of the EtcdUser, which is also its key prefix.
 const ETCD_USER_NAME: &str = "tenant";
@@ -51,11 +52,12 @@ impl User {
                 "permissions": [{"prefix": format!("{ETCD_USER_NAME}/")}],
             },
         });
-        create_if_absent(&self.api(ETCD_USERS), user, "create the EtcdUser").await
+        create_if_absent(&self.namespaced_dynamic_api(ETCD_USERS), user, "create the EtcdUser")
+            .await
     }
 
     pub(crate) async fn delete_etcd_user(&self) -> WorldResult {
-        self.delete(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
+        self.delete_by_type_and_name(ETCD_USERS, ETCD_USER_NAME, "delete the EtcdUser").await
     }
 
     /// Tries two writes as the EtcdUser, and returns a message if a result is wrong. A write inside the user's key
@@ -64,8 +66,11 @@ impl User {
         &self,
         admitted: bool,
     ) -> UserResult<Option<String>> {
-        let user =
-            self.api(ETCD_USERS).get_opt(ETCD_USER_NAME).await.context("read the EtcdUser")?;
+        let user = self
+            .namespaced_dynamic_api(ETCD_USERS)
+            .get_opt(ETCD_USER_NAME)
+            .await
+            .context("read the EtcdUser")?;
         let status = user.map(|user| user.data["status"].clone()).unwrap_or_default();
         if let Some(secret) = status["secretName"].as_str() {
             *self.etcd_user_secret.lock() = Some(secret.to_owned());

@@ -13,16 +13,16 @@ use chaos::{
 use etcd_client::{Client as Etcd, Error, MemberAddOptions};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use operator::cluster::identity::{
-    RECOVERY_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
+    RECOVER_QUORUM_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
 };
 use serde_json::{Value, json};
 use simulator::etcd::Version as EtcdVersion;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cluster, Context, User, UserResult,
+    Cluster, KubeErrorContext, User, UserResult,
     endpoint::CLIENT_PORT,
-    manual_edits::{ResourceType, SERVICES, STATEFUL_SETS},
+    manual_edits::{GroupVersionKindPlural, SERVICES, STATEFUL_SETS},
 };
 
 /// The name of the external members' StatefulSet and Service.
@@ -32,7 +32,7 @@ pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };
 
 /// How long to wait for `status.members` to list manually added external members as voters.
-const VOTER_WAIT_TIMEOUT: Duration = Duration::from_secs(300);
+const EXTERNAL_VOTERS_LISTED_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl User {
     /// Bootstraps an external etcd cluster and waits until it serves requests.
@@ -42,8 +42,10 @@ impl User {
         });
         let initial = members.collect::<Vec<_>>().join(",");
         self.apply_external_members(cluster, size, &initial, "new").await?;
-        self.retry_etcd(async |client| client.get("scenarios/elsewhere", None).await.map(drop))
-            .await
+        self.retry_etcd_request(async |client| {
+            client.get("scenarios/elsewhere", None).await.map(drop)
+        })
+        .await
     }
 
     pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
@@ -54,7 +56,7 @@ impl User {
     /// Orphans the external members' pods so that they are not recreated, then approves their removal.
     pub(crate) async fn remove_external_members(&self, cluster: &str) -> WorldResult {
         self.orphan_external_members().await?;
-        self.approve(cluster).await
+        self.set_requested_approval(cluster).await
     }
 
     /// Performs the manual step that the status asks for before `annotation` is set. For a member removal, orphans the
@@ -63,7 +65,7 @@ impl User {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
             REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
-            RECOVERY_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
+            RECOVER_QUORUM_ANNOTATION | RESTORE_ANNOTATION => self.delete_external_members().await,
             _ => Ok(()),
         }
     }
@@ -77,7 +79,7 @@ impl User {
     }
 
     async fn orphan_external_members(&self) -> WorldResult {
-        let sets = self.api(STATEFUL_SETS);
+        let sets = self.namespaced_dynamic_api(STATEFUL_SETS);
         let deleted = sets.delete(EXTERNAL_ETCD_NAME, &DeleteParams::orphan()).await;
         ignore_not_found_or_conflict(deleted.map(drop))
             .context("delete the external members' StatefulSet")
@@ -87,9 +89,10 @@ impl User {
     pub(crate) async fn add_external_members(&self, cluster: &Cluster, size: u32) -> WorldResult {
         for ordinal in 0..size {
             let url = self.external_peer_url(ordinal);
-            let initial = self.retry_etcd(async |client| add_learner(client, &url).await).await?;
+            let initial =
+                self.retry_etcd_request(async |client| add_learner(client, &url).await).await?;
             self.apply_external_members(cluster, ordinal + 1, &initial, "existing").await?;
-            self.retry_etcd(async |client| promote_learner(client, &url).await).await?;
+            self.retry_etcd_request(async |client| promote_learner(client, &url).await).await?;
         }
         self.await_external_voters(&cluster.name, size).await
     }
@@ -98,8 +101,8 @@ impl User {
     /// that has not seen these voters might stop its own pods, and so cost the external members their quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
-        while started.elapsed() < VOTER_WAIT_TIMEOUT {
-            let object = self.cluster_object(cluster).await?.unwrap_or_default();
+        while started.elapsed() < EXTERNAL_VOTERS_LISTED_TIMEOUT {
+            let object = self.read_cluster_json(cluster).await?.unwrap_or_default();
             let members = object["status"]["members"].as_array().into_iter().flatten();
             let voters = members.filter(|it| it["learner"] != true);
             let names: Vec<&str> = voters.filter_map(|it| it["name"].as_str()).collect();
@@ -112,7 +115,7 @@ impl User {
         Err(WorldOperationError::Kubernetes {
             doing: "find the external members in status.members".to_owned(),
             why: format!(
-                "the external members are not listed as voters after {VOTER_WAIT_TIMEOUT:?}"
+                "the external members are not listed as voters after {EXTERNAL_VOTERS_LISTED_TIMEOUT:?}"
             ),
         })
     }
@@ -122,9 +125,13 @@ impl User {
             return Ok(Vec::new());
         }
         if let Some(stored) = self.read_simulated_objects(EXTERNAL_ETCD_NAME) {
-            return Ok(self.external_cache.lock().read(stored, EXTERNAL_ETCD_NAME, None)?.1);
+            return Ok(self
+                .external_cache
+                .lock()
+                .parse_or_reuse_cluster(stored, EXTERNAL_ETCD_NAME, None)?
+                .1);
         }
-        pods::list_members(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
+        pods::list_member_pods(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
     }
 
     fn external_host(&self) -> String {
@@ -197,8 +204,13 @@ impl User {
         Ok(())
     }
 
-    async fn apply_external_object(&self, kind: ResourceType, object: &Value) -> WorldResult {
-        let (objects, params) = (self.api(kind), PatchParams::apply("user").force());
+    async fn apply_external_object(
+        &self,
+        kind: GroupVersionKindPlural,
+        object: &Value,
+    ) -> WorldResult {
+        let (objects, params) =
+            (self.namespaced_dynamic_api(kind), PatchParams::apply("user").force());
         let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(object)).await;
         applied.map(drop).context("apply the external members' manifest")
     }

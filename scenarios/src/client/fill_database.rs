@@ -20,7 +20,7 @@ const FILLER_KEY_PREFIX: &str = "scenarios/filling/";
 /// etcd's error text when the quota is exceeded.
 const NO_SPACE_ERROR: &str = "database space exceeded";
 /// How long to wait for restarting members to accept writes.
-const MEMBER_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const MEMBER_WRITABLE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl User {
@@ -60,7 +60,7 @@ impl User {
             if pods.iter().any(|(pod, _)| grow(&pod.name)) {
                 return Ok(true);
             }
-            if started.elapsed() >= MEMBER_WAIT_TIMEOUT {
+            if started.elapsed() >= MEMBER_WRITABLE_TIMEOUT {
                 let why = "no member accepts writes: add `expect N members` first";
                 return Err(WorldOperationError::Etcd(why.to_owned()));
             }

@@ -17,7 +17,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 type HashComparison = Result<Option<String>, String>;
 
 impl User {
-    pub(crate) async fn compare_members(&self, cluster: &str) -> UserResult<HashComparison> {
+    pub(crate) async fn compare_member_hashes(&self, cluster: &str) -> UserResult<HashComparison> {
         let (_, pods) = self.read_cluster_and_pods(cluster).await?;
         Ok(self.compare_hashes(pods).await)
     }

@@ -1,17 +1,17 @@
 //! Reads a cluster's Kubernetes objects, disks and backup store, for checks in randomly generated scenarios.
 
 use bytes::Bytes;
-use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_files};
+use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_in_memory_files};
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::{
-    CONFIG_MAPS, Context, DISRUPTION_BUDGETS, SERVICES, STATEFUL_SETS, User, UserResult,
-    manual_edits::{PODS, ResourceType},
+    CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
+    manual_edits::{GroupVersionKindPlural, PODS},
 };
 use crate::oracles::objects::FlattenedObjects;
 
-const NETWORK_POLICIES: ResourceType =
+const NETWORK_POLICIES: GroupVersionKindPlural =
     ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
 impl User {
@@ -26,7 +26,7 @@ impl User {
         let kinds =
             [STATEFUL_SETS, SERVICES, CONFIG_MAPS, DISRUPTION_BUDGETS, NETWORK_POLICIES, PODS];
         for kind in kinds {
-            let found = self.api(kind).list(&ListParams::default()).await;
+            let found = self.namespaced_dynamic_api(kind).list(&ListParams::default()).await;
             for object in found.context(&format!("list {}", kind.3))? {
                 let mut owners = object.metadata.owner_references.iter().flatten();
                 let is_owned = match kind {
@@ -45,7 +45,7 @@ impl User {
 
     /// Whether the pod has etcd data. True if its member answers. In a simulation, also true if the pod is scheduled
     /// and its volume holds committed Raft entries.
-    pub(crate) fn has_data(&self, pod: &ObservedPod) -> bool {
+    pub(crate) fn pod_has_etcd_data(&self, pod: &ObservedPod) -> bool {
         !self.members_with_data(pod).is_empty()
     }
 
@@ -53,16 +53,17 @@ impl User {
     pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
         let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());
-        let disks = pods.into_iter().flat_map(|pods| pods.disks(&victim));
-        let on_disk = disks.flat_map(|it| it.contents()).filter(|it| it.committed.index > 0);
+        let disks = pods.into_iter().flat_map(|pods| pods.disks_of_pod(&victim));
+        let on_disk =
+            disks.flat_map(|it| it.data_dir_summaries()).filter(|it| it.committed.index > 0);
         pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
     }
 
     /// Returns every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
-    pub(crate) fn store_objects(&self) -> Vec<(String, Bytes)> {
+    pub(crate) fn read_backup_store(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
         if let Some(volume) = self.backup_disk() {
-            let files = read_files(&volume.files()).into_iter();
+            let files = read_in_memory_files(&volume.non_etcd_files()).into_iter();
             objects.extend(files.map(|(file, content)| (file.location.to_string(), content)));
         }
         objects

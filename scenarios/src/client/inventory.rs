@@ -12,7 +12,7 @@ use super::{UserResult, kubernetes_error};
 
 /// The kinds checked for leftover objects, as `(group, version, kind, plural, is_namespaced)`. Not checked: Events,
 /// which Kubernetes keeps for an hour by design, and Endpoints, which are deleted with their Service.
-const LISTED_KINDS: [(&str, &str, &str, &str, bool); 12] = [
+const LEFTOVER_CANDIDATE_KINDS: [(&str, &str, &str, &str, bool); 12] = [
     ("apps", "v1", "StatefulSet", "statefulsets", true),
     ("apps", "v1", "ControllerRevision", "controllerrevisions", true),
     ("", "v1", "Pod", "pods", true),
@@ -47,7 +47,7 @@ pub(super) struct ListedObject {
 
 impl ListedObject {
     /// Whether the object's name contains `cluster`. For a bound PersistentVolume, checks its PVC's name instead.
-    pub(super) fn belongs_to(&self, cluster: &str) -> bool {
+    pub(super) fn is_named_after(&self, cluster: &str) -> bool {
         self.claim.as_ref().unwrap_or(&self.name).contains(cluster)
     }
 }
@@ -59,7 +59,9 @@ pub(super) async fn list_objects(
     let mut objects = Vec::new();
     let (kube, own) = (world.kube(), cluster_api_resource(world.adapter()));
     let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
-    for (group, version, kind, plural, namespaced) in [clusters].into_iter().chain(LISTED_KINDS) {
+    for (group, version, kind, plural, namespaced) in
+        [clusters].into_iter().chain(LEFTOVER_CANDIDATE_KINDS)
+    {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
         let api: Api<DynamicObject> = if namespaced {

@@ -7,16 +7,17 @@ use operator::tls::{CertKeyPair, ClusterCas};
 use serde_json::{Value, json};
 
 use super::{
-    Cluster, Context, User,
+    Cluster, KubeErrorContext, User,
     backups::create_if_absent,
-    manual_edits::{ResourceType, SECRETS, merge_patch},
+    manual_edits::{GroupVersionKindPlural, SECRETS, merge_patch},
 };
 
 /// The name of the Issuer and of its CA Secret.
 pub(super) const ISSUER_NAME: &str = "company";
 
-const ISSUERS: ResourceType = ("cert-manager.io", "v1", "Issuer", "issuers");
-const CERTIFICATES: ResourceType = ("cert-manager.io", "v1", "Certificate", "certificates");
+const ISSUERS: GroupVersionKindPlural = ("cert-manager.io", "v1", "Issuer", "issuers");
+const CERTIFICATES: GroupVersionKindPlural =
+    ("cert-manager.io", "v1", "Certificate", "certificates");
 
 impl User {
     pub(crate) async fn create_and_use_issuer(&self, cluster: &Cluster) -> WorldResult {
@@ -34,7 +35,12 @@ impl User {
             "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER_NAME},
             "spec": {"ca": {"secretName": ISSUER_NAME}},
         });
-        create_if_absent(&self.api(ISSUERS), issuer, "create the cert-manager Issuer").await
+        create_if_absent(
+            &self.namespaced_dynamic_api(ISSUERS),
+            issuer,
+            "create the cert-manager Issuer",
+        )
+        .await
     }
 
     /// Gives the issuer a new CA certificate and key, and renews all certificates immediately.
@@ -59,14 +65,17 @@ impl User {
             "type": "kubernetes.io/tls", "stringData": {"tls.crt": certificate, "tls.key": key},
         });
         let params = PatchParams::apply("user").force();
-        let written = self.api(SECRETS).patch(ISSUER_NAME, &params, &Patch::Apply(secret)).await;
+        let written = self
+            .namespaced_dynamic_api(SECRETS)
+            .patch(ISSUER_NAME, &params, &Patch::Apply(secret))
+            .await;
         written.map(drop).context(doing)
     }
 
     /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.
     async fn renew_certificates(&self) -> WorldResult {
         let doing = "trigger certificate renewal";
-        let certificates = self.api(CERTIFICATES);
+        let certificates = self.namespaced_dynamic_api(CERTIFICATES);
         let all = certificates.list(&ListParams::default()).await;
         for certificate in all.context(doing)? {
             let name = certificate.metadata.name.clone().unwrap_or_default();

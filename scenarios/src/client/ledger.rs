@@ -12,14 +12,14 @@ use parking_lot::Mutex;
 use simulator::clock::Clock;
 
 use super::User;
-use crate::oracles::ledger::{Ledger, WriteId};
+use crate::oracles::ledger::{WriteId, WriteLedger};
 
 const LEDGER_KEY: &str = "scenarios/ledger";
-const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+const LEDGER_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
     /// Starts a background client that detects lost writes. The client stops when the returned `Ledger` is dropped.
-    pub(crate) fn start_ledger(&self) -> Arc<Mutex<Ledger>> {
+    pub(crate) fn start_ledger(&self) -> Arc<Mutex<WriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
         self.world.spawn(Box::pin(run_ledger_writer(Arc::downgrade(&ledger), endpoint, clock)));
@@ -27,7 +27,7 @@ impl User {
     }
 
     /// Whether a new client, using the current client Secret, can read from etcd.
-    pub(crate) async fn serves_new_client(&self) -> bool {
+    pub(crate) async fn can_new_client_read(&self) -> bool {
         self.endpoint.reload_secret();
         let read = async |client: &mut Client| client.get(LEDGER_KEY, None).await;
         Connection::new(0).send_request(&*self.endpoint, read).await.is_ok()
@@ -35,28 +35,28 @@ impl User {
 }
 
 async fn run_ledger_writer(
-    ledger: Weak<Mutex<Ledger>>,
+    ledger: Weak<Mutex<WriteLedger>>,
     endpoint: Arc<dyn Connector>,
     clock: Clock,
 ) {
     let mut connection = Connection::new(0);
     while let Some(ledger) = ledger.upgrade() {
         if connection.ensure_connected(&*endpoint).await.is_ok() {
-            let (expected, id) = ledger.lock().record_send(clock.elapsed());
+            let (expected, id) = ledger.lock().record_write_sent(clock.elapsed());
             let swap = async |client: &mut Client| client.txn(compare_and_swap(expected, id)).await;
             match connection.send_request(&*endpoint, swap).await {
                 Ok(response) if response.succeeded() => {
                     let revision = response.header().map_or(0, |header| header.revision());
                     ledger.lock().acknowledge(id, revision);
                 }
-                Ok(response) => {
-                    ledger.lock().record_mismatch(current_write_id(&response), clock.elapsed())
-                }
+                Ok(response) => ledger
+                    .lock()
+                    .record_failed_compare(current_write_id(&response), clock.elapsed()),
                 // The outcome is unknown. The next comparison shows whether the write was applied.
                 Err(_) => {}
             }
         }
-        tokio::time::sleep(WRITE_INTERVAL).await;
+        tokio::time::sleep(LEDGER_WRITE_INTERVAL).await;
     }
 }
 

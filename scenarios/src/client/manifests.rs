@@ -15,10 +15,10 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    Cluster, Context, User, UserResult,
+    Cluster, KubeErrorContext, User, UserResult,
     manual_edits::{ETCD_BACKUPS, PODS, merge_patch},
 };
-use crate::inputs::{Yaml, placeholder::PlaceholderValues};
+use crate::inputs::{YamlFlowMapping, placeholder::PlaceholderValues};
 
 /// The cluster's last seen UIDs and revision, so that manifest placeholders can be filled in after it is deleted.
 #[derive(Debug, Default)]
@@ -29,9 +29,10 @@ pub(super) struct LastPlaceholderValues {
 }
 
 impl LastPlaceholderValues {
-    pub(super) fn observe(&mut self, observation: &Observation) {
+    pub(super) fn update_from_observation(&mut self, observation: &Observation) {
         self.observe_uid(observation.resource.as_ref().map(|it| it.uid.as_str()));
-        self.revision = observation.members().map(|it| it.revision).max().unwrap_or(self.revision);
+        self.revision =
+            observation.member_statuses().map(|it| it.revision).max().unwrap_or(self.revision);
     }
 
     fn observe_uid(&mut self, uid: Option<&str>) {
@@ -47,36 +48,40 @@ impl User {
     pub(crate) async fn create_patched_cluster(
         &self,
         cluster: &Cluster,
-        patch: &Yaml,
+        patch: &YamlFlowMapping,
     ) -> WorldResult {
         let mut manifest = json!(self.cluster_manifest(cluster)?);
         json_patch::merge(&mut manifest["spec"], patch.value());
         super::cluster::raise_quota_for_join(&mut manifest["spec"]);
-        self.server_side_apply(&cluster.name, &Yaml::from(manifest)).await
+        self.server_side_apply(&cluster.name, &YamlFlowMapping::from(manifest)).await
     }
 
-    pub(crate) async fn patch_spec(&self, cluster: &str, patch: &Yaml) -> WorldResult {
+    pub(crate) async fn patch_spec(&self, cluster: &str, patch: &YamlFlowMapping) -> WorldResult {
         let patch = self.expand_yaml(cluster, patch).await?;
         self.patch_cluster(cluster, json!({"spec": patch.value()})).await
     }
 
     /// Applies an arbitrary manifest. Needs simulated Kubernetes: on a real cluster it could overwrite or leave behind
     /// objects that the run does not own.
-    pub(crate) async fn apply_manifest(&self, cluster: &str, manifest: &Yaml) -> WorldResult {
+    pub(crate) async fn apply_manifest(
+        &self,
+        cluster: &str,
+        manifest: &YamlFlowMapping,
+    ) -> WorldResult {
         self.require_simulated_kubernetes("apply a manifest")?;
         self.server_side_apply(cluster, manifest).await
     }
 
     pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> WorldResult {
-        self.world.kubernetes().map(drop).ok_or_else(|| self.unsupported(what))
+        self.world.kubernetes().map(drop).ok_or_else(|| self.unsupported_in_world_error(what))
     }
 
-    pub(super) fn unsupported(&self, what: &str) -> WorldOperationError {
+    pub(super) fn unsupported_in_world_error(&self, what: &str) -> WorldOperationError {
         WorldOperationError::CannotDo { world: self.world.name(), what: what.to_owned() }
     }
 
     /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
-    async fn server_side_apply(&self, cluster: &str, manifest: &Yaml) -> WorldResult {
+    async fn server_side_apply(&self, cluster: &str, manifest: &YamlFlowMapping) -> WorldResult {
         let manifest = self.expand_yaml(cluster, manifest).await?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let object = manifest.value();
@@ -121,10 +126,12 @@ impl User {
         let name = format!("{cluster}-{ordinal}");
         let value = self.expand_placeholders(cluster, value).await?;
         let patch = json!({"metadata": {"annotations": {key: value}}});
-        merge_patch(&self.api(PODS), &name, &patch).await.context(&format!("annotate pod {name}"))
+        merge_patch(&self.namespaced_dynamic_api(PODS), &name, &patch)
+            .await
+            .context(&format!("annotate pod {name}"))
     }
 
-    pub(crate) async fn cluster_object(&self, name: &str) -> UserResult<Option<Arc<Value>>> {
+    pub(crate) async fn read_cluster_json(&self, name: &str) -> UserResult<Option<Arc<Value>>> {
         if let Some(stored) = self.read_simulated_objects(name) {
             return Ok(stored.cluster);
         }
@@ -134,7 +141,7 @@ impl User {
 
     /// Returns the completed EtcdBackups of a cluster, with the highest revision last.
     pub(crate) async fn completed_backups(&self, cluster: &str) -> UserResult<Vec<Value>> {
-        let found = self.api(ETCD_BACKUPS).list(&ListParams::default()).await;
+        let found = self.namespaced_dynamic_api(ETCD_BACKUPS).list(&ListParams::default()).await;
         let found = found.context("list the EtcdBackups")?;
         let mut backups: Vec<Value> = found.items.iter().map(|it| json!(it)).collect();
         backups.retain(|it| {
@@ -155,14 +162,18 @@ impl User {
         self.placeholder_values(cluster).await?.expand(text).context("fill in a placeholder")
     }
 
-    async fn expand_yaml(&self, cluster: &str, yaml: &Yaml) -> UserResult<Yaml> {
+    async fn expand_yaml(
+        &self,
+        cluster: &str,
+        yaml: &YamlFlowMapping,
+    ) -> UserResult<YamlFlowMapping> {
         let text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
         text.parse().context("fill in a placeholder")
     }
 
     async fn placeholder_values(&self, cluster: &str) -> UserResult<PlaceholderValues> {
         let text = |value: &Value| value.as_str().map(str::to_owned);
-        let object = self.cluster_object(cluster).await?.unwrap_or_default();
+        let object = self.read_cluster_json(cluster).await?.unwrap_or_default();
         let backup = self.completed_backups(cluster).await?.pop().unwrap_or_default();
         // A location is the store's URL, followed by NAMESPACE/NAME/UID/FILE.
         let snapshot = text(&backup["status"]["location"]).and_then(|location| {

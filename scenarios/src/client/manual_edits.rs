@@ -16,35 +16,50 @@ use kube::{
 };
 use serde_json::Value;
 
-use super::{Cluster, Context, User, UserResult};
+use super::{Cluster, KubeErrorContext, User, UserResult};
 
 /// A Kubernetes resource type as `(group, version, kind, plural)`.
-pub(crate) type ResourceType = (&'static str, &'static str, &'static str, &'static str);
+pub(crate) type GroupVersionKindPlural = (&'static str, &'static str, &'static str, &'static str);
 
-pub(crate) const STATEFUL_SETS: ResourceType = ("apps", "v1", "StatefulSet", "statefulsets");
-pub(crate) const CONFIG_MAPS: ResourceType = ("", "v1", "ConfigMap", "configmaps");
-pub(crate) const SECRETS: ResourceType = ("", "v1", "Secret", "secrets");
-pub(crate) const SERVICES: ResourceType = ("", "v1", "Service", "services");
-pub(super) const PODS: ResourceType = ("", "v1", "Pod", "pods");
-pub(super) const PVCS: ResourceType = ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
-pub(super) const ETCD_CLUSTERS: ResourceType =
+pub(crate) const STATEFUL_SETS: GroupVersionKindPlural =
+    ("apps", "v1", "StatefulSet", "statefulsets");
+pub(crate) const CONFIG_MAPS: GroupVersionKindPlural = ("", "v1", "ConfigMap", "configmaps");
+pub(crate) const SECRETS: GroupVersionKindPlural = ("", "v1", "Secret", "secrets");
+pub(crate) const SERVICES: GroupVersionKindPlural = ("", "v1", "Service", "services");
+pub(super) const PODS: GroupVersionKindPlural = ("", "v1", "Pod", "pods");
+pub(super) const PVCS: GroupVersionKindPlural =
+    ("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims");
+pub(super) const ETCD_CLUSTERS: GroupVersionKindPlural =
     ("etcd.etcd.io", "v1alpha1", "EtcdCluster", "etcdclusters");
-pub(super) const ETCD_BACKUPS: ResourceType =
+pub(super) const ETCD_BACKUPS: GroupVersionKindPlural =
     ("etcd.etcd.io", "v1alpha1", "EtcdBackup", "etcdbackups");
-pub(super) const RESOURCE_QUOTAS: ResourceType = ("", "v1", "ResourceQuota", "resourcequotas");
-pub(super) const LIMIT_RANGES: ResourceType = ("", "v1", "LimitRange", "limitranges");
-pub(crate) const DISRUPTION_BUDGETS: ResourceType =
+pub(super) const RESOURCE_QUOTAS: GroupVersionKindPlural =
+    ("", "v1", "ResourceQuota", "resourcequotas");
+pub(super) const LIMIT_RANGES: GroupVersionKindPlural = ("", "v1", "LimitRange", "limitranges");
+pub(crate) const DISRUPTION_BUDGETS: GroupVersionKindPlural =
     ("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
 
 impl User {
-    pub(super) fn api(&self, (group, version, kind, plural): ResourceType) -> Api<DynamicObject> {
+    pub(super) fn namespaced_dynamic_api(
+        &self,
+        (group, version, kind, plural): GroupVersionKindPlural,
+    ) -> Api<DynamicObject> {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
         Api::namespaced_with(self.world.kube(), &self.namespace, &resource)
     }
 
-    pub(super) async fn delete(&self, kind: ResourceType, name: &str, doing: &str) -> WorldResult {
-        self.api(kind).delete(name, &DeleteParams::default()).await.map(drop).context(doing)
+    pub(super) async fn delete_by_type_and_name(
+        &self,
+        kind: GroupVersionKindPlural,
+        name: &str,
+        doing: &str,
+    ) -> WorldResult {
+        self.namespaced_dynamic_api(kind)
+            .delete(name, &DeleteParams::default())
+            .await
+            .map(drop)
+            .context(doing)
     }
 
     /// Patches every object of `kind` that the cluster owns, or deletes them if `patch` is `None`.
@@ -52,10 +67,10 @@ impl User {
         &self,
         cluster: &Cluster,
         doing: &impl ToString,
-        kind: ResourceType,
+        kind: GroupVersionKindPlural,
         patch: Option<Value>,
     ) -> WorldResult {
-        let (doing, api) = (doing.to_string(), self.api(kind));
+        let (doing, api) = (doing.to_string(), self.namespaced_dynamic_api(kind));
         let owner = (cluster_kind(self.world.adapter()).1, cluster.name.as_str());
         for name in list_owned_names(&api, owner, &doing).await? {
             let edited = match &patch {
@@ -68,15 +83,17 @@ impl User {
     }
 
     pub(crate) async fn delete_ca_secret(&self, cluster: &str) -> WorldResult {
-        self.delete(SECRETS, &format!("{cluster}-ca"), "delete the CA Secret").await
+        self.delete_by_type_and_name(SECRETS, &format!("{cluster}-ca"), "delete the CA Secret")
+            .await
     }
 
     /// Deletes the PVCs that the cluster's pods use, regardless of their owner.
     pub(crate) async fn delete_member_pvcs(&self, cluster: &str) -> WorldResult {
         let (kube, namespace) = (self.world.kube(), self.namespace.as_str());
-        let members = pods::list_members(kube.clone(), namespace, cluster, self.world.adapter());
+        let members =
+            pods::list_member_pods(kube.clone(), namespace, cluster, self.world.adapter());
         for (pod, _) in members.await? {
-            claims::delete_for_pod(kube.clone(), namespace, &pod.name).await?;
+            claims::delete_pod_claims(kube.clone(), namespace, &pod.name).await?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::Endpoint;
+use super::EtcdEndpointConnector;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -25,7 +25,7 @@ pub(super) struct MemberClients {
 impl MemberClients {
     pub(super) async fn query_all(
         &self,
-        endpoint: &Endpoint,
+        endpoint: &EtcdEndpointConnector,
         pods: Vec<PodWithAddress>,
     ) -> Vec<ObservedPod> {
         let mut known = self.connections.lock().clone();
@@ -55,7 +55,7 @@ impl MemberClients {
 }
 
 async fn query_member(
-    endpoint: &Endpoint,
+    endpoint: &EtcdEndpointConnector,
     address: &str,
     known: Option<Client>,
 ) -> Option<(Client, MemberStatus)> {

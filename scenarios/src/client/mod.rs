@@ -49,13 +49,13 @@ pub(crate) use manual_edits::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES
 pub use objects::UserObject;
 use observe::ClusterCache;
 use parking_lot::Mutex;
-pub use runner_support::Leftovers;
+pub use runner_support::LeftoverObjects;
 
-use self::{endpoint::Endpoint, members::MemberClients};
+use self::{endpoint::EtcdEndpointConnector, members::MemberClients};
 use crate::oracles::advice::SimulatedUser;
 
 /// Names of objects that the simulated user creates and whose PVCs need cleanup: the backup PVC and the external etcd.
-pub(crate) const OBJECTS_WITH_PVCS: [&str; 2] =
+pub(crate) const NON_CLUSTER_PVC_OWNER_NAMES: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 
 /// The simulated user of an etcd cluster, who performs a scenario's actions and observes the results.
@@ -69,14 +69,14 @@ pub struct User {
     members: MemberClients,
     cache: Mutex<ClusterCache>,
     external_cache: Mutex<ClusterCache>,
-    endpoint: Arc<Endpoint>,
+    endpoint: Arc<EtcdEndpointConnector>,
     faults: Arc<FaultInjector>,
     last_observed: Mutex<Option<String>>,
     saved_approval: Mutex<Option<ApprovalAnnotation>>,
-    user_objects: Mutex<Vec<user_objects::CreatedObject>>,
+    user_objects: Mutex<Vec<user_objects::UserObjectAsCreated>>,
     last_backup: Mutex<Option<backups::RequestedBackup>>,
     requested_restore: Mutex<Option<backups::RequestedRestore>>,
-    restore_target: Mutex<Option<restore_target::RecordedTarget>>,
+    restore_target: Mutex<Option<restore_target::RecordedRestoreTarget>>,
     etcd_user_secret: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with. Kept so that the original manifest can be reapplied.
     original_bootstrap: Mutex<Option<serde_json::Value>>,
@@ -116,7 +116,7 @@ impl User {
             writes_much: Mutex::default(),
             placeholders: Mutex::default(),
             advice: Mutex::default(),
-            endpoint: Arc::new(Endpoint::new(world.clone(), namespace)),
+            endpoint: Arc::new(EtcdEndpointConnector::new(world.clone(), namespace)),
             world,
         })
     }
@@ -130,12 +130,12 @@ impl User {
 
 type UserResult<T> = Result<T, WorldOperationError>;
 
-trait Context<T> {
+trait KubeErrorContext<T> {
     /// Converts an error to a Kubernetes error that reads "failed to `doing`: …".
     fn context(self, doing: &str) -> UserResult<T>;
 }
 
-impl<T, E: std::error::Error> Context<T> for Result<T, E> {
+impl<T, E: std::error::Error> KubeErrorContext<T> for Result<T, E> {
     fn context(self, doing: &str) -> UserResult<T> {
         self.map_err(|error| kubernetes_error(doing, error))
     }
@@ -167,7 +167,7 @@ impl User {
         let mut pods = self.query_members(pods).await;
         let external = pods.split_off(own);
         let mut forbidden_acts =
-            self.world.wire().map(|it| it.forbidden_acts()).unwrap_or_default();
+            self.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         // Scanning the store is slow, and incomplete backups can only appear while one is running.
         let volume = self.backup_disk().filter(|_| self.is_backup_running());
         forbidden_acts.extend(volume.iter().flat_map(incomplete_backups));
@@ -209,11 +209,11 @@ impl User {
     async fn read_cluster_and_pods(&self, cluster: &str) -> UserResult<ClusterAndPods> {
         let adapter = self.world.adapter();
         if let Some(stored) = self.read_simulated_objects(cluster) {
-            return self.cache.lock().read(stored, cluster, adapter);
+            return self.cache.lock().parse_or_reuse_cluster(stored, cluster, adapter);
         }
         let kube = self.world.kube();
         let found = status::get_cluster(kube.clone(), &self.namespace, cluster, adapter).await?;
-        let pods = pods::list_members(kube, &self.namespace, cluster, adapter).await?;
+        let pods = pods::list_member_pods(kube, &self.namespace, cluster, adapter).await?;
         Ok((found, pods))
     }
 

@@ -21,11 +21,11 @@ use simulator::{
     kubernetes::api::resource::{PERSISTENT_VOLUME_CLAIMS, PODS},
 };
 
-use super::{ClusterAndPods, Context, User, UserResult};
+use super::{ClusterAndPods, KubeErrorContext, User, UserResult};
 
 /// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StoredObjects {
+pub(super) struct RawClusterObjects {
     pub(super) cluster: Option<Arc<Value>>,
     pub(super) pods: Vec<Arc<Value>>,
     /// All PVCs in the namespace.
@@ -34,11 +34,11 @@ pub(super) struct StoredObjects {
 
 impl User {
     /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
-    pub(super) fn read_simulated_objects(&self, cluster: &str) -> Option<StoredObjects> {
-        self.world.kubernetes()?.with_api(|api| {
+    pub(super) fn read_simulated_objects(&self, cluster: &str) -> Option<RawClusterObjects> {
+        self.world.kubernetes()?.with_api_server_state(|api| {
             let (api_version, kind) = cluster_kind(self.world.adapter());
             let kind = api.resource_of_kind(api_version, kind)?;
-            Some(StoredObjects {
+            Some(RawClusterObjects {
                 cluster: api.get(&kind, NAMESPACE, cluster),
                 pods: api.list(&PODS, Some(NAMESPACE)),
                 claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(NAMESPACE)),
@@ -47,8 +47,8 @@ impl User {
     }
 }
 
-impl StoredObjects {
-    fn has_same_versions(&self, other: &Self) -> bool {
+impl RawClusterObjects {
+    fn has_same_object_versions(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
             let pairs = || ours.iter().zip(theirs);
             ours.len() == theirs.len() && pairs().all(|(one, other)| Arc::ptr_eq(one, other))
@@ -62,31 +62,31 @@ impl StoredObjects {
 /// Caches the last parsed cluster together with the objects it was parsed from.
 #[derive(Default)]
 pub(super) struct ClusterCache {
-    last: Option<(StoredObjects, ClusterAndPods)>,
+    last: Option<(RawClusterObjects, ClusterAndPods)>,
     pods: ParseCache<core::Pod>,
     claims: ParseCache<core::PersistentVolumeClaim>,
 }
 
 impl ClusterCache {
     /// Parses the cluster's objects, or returns the cached result if they are unchanged.
-    pub(super) fn read(
+    pub(super) fn parse_or_reuse_cluster(
         &mut self,
-        stored: StoredObjects,
+        stored: RawClusterObjects,
         cluster: &str,
         adapter: Option<&Adapter>,
     ) -> UserResult<ClusterAndPods> {
         if let Some((before, parsed)) = &self.last
-            && before.has_same_versions(&stored)
+            && before.has_same_object_versions(&stored)
         {
             return Ok(parsed.clone());
         }
         let object = stored.cluster.as_deref().map(DynamicObject::deserialize).transpose();
         let object = object.context("read the EtcdCluster")?;
-        let found = self.pods.read(&stored.pods).context("read the pods")?;
-        let claims = self.claims.read(&stored.claims).context("read the PVCs")?;
+        let found = self.pods.parse_or_reuse(&stored.pods).context("read the pods")?;
+        let claims = self.claims.parse_or_reuse(&stored.claims).context("read the PVCs")?;
         let parsed = (
             object.as_ref().map(|it| status::parse_cluster(it, adapter)),
-            pods::select_members(cluster, found, claims, adapter),
+            pods::select_member_pods(cluster, found, claims, adapter),
         );
         self.last = Some((stored, parsed.clone()));
         Ok(parsed)
@@ -101,7 +101,7 @@ struct ParseCache<T> {
 }
 
 impl<T: DeserializeOwned> ParseCache<T> {
-    fn read(&mut self, stored: &[Arc<Value>]) -> Result<&[T], serde_json::Error> {
+    fn parse_or_reuse(&mut self, stored: &[Arc<Value>]) -> Result<&[T], serde_json::Error> {
         let mut before: Vec<_> = self.stored.drain(..).zip(self.objects.drain(..)).collect();
         for object in stored {
             self.objects.push(match before.iter().position(|it| Arc::ptr_eq(&it.0, object)) {
@@ -243,20 +243,20 @@ mod tests {
 
     #[test]
     fn changed_objects_are_parsed_again() {
-        let stored = |ready: u32| StoredObjects {
+        let stored = |ready: u32| RawClusterObjects {
             cluster: Some(Arc::new(serde_json::json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
                 "metadata": {"name": "demo", "uid": "u"}, "status": {"readyReplicas": ready},
             }))),
-            ..StoredObjects::default()
+            ..RawClusterObjects::default()
         };
         let ready = |parsed: ClusterAndPods| parsed.0.map(|(resource, _)| resource.ready);
         let (mut cache, first) = (ClusterCache::default(), stored(1));
-        let read = cache.read(first.clone(), "demo", None).expect("readable");
+        let read = cache.parse_or_reuse_cluster(first.clone(), "demo", None).expect("readable");
         assert_eq!(ready(read), Some(1));
-        let again = cache.read(first, "demo", None).expect("readable");
+        let again = cache.parse_or_reuse_cluster(first, "demo", None).expect("readable");
         assert_eq!(ready(again), Some(1));
-        let changed = cache.read(stored(2), "demo", None).expect("readable");
+        let changed = cache.parse_or_reuse_cluster(stored(2), "demo", None).expect("readable");
         assert_eq!(ready(changed), Some(2));
     }
 }

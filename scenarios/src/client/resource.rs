@@ -9,7 +9,9 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{Cluster, Context, User, UserResult, adapter_mapping, manual_edits::merge_patch};
+use super::{
+    Cluster, KubeErrorContext, User, UserResult, adapter_mapping, manual_edits::merge_patch,
+};
 
 /// The official etcd image, used unless the world overrides it.
 const OFFICIAL_IMAGE: &str = "gcr.io/etcd-development/etcd";
@@ -69,7 +71,7 @@ impl User {
     async fn merge_into_spec(&self, name: &str, spec: Value, doing: &str) -> WorldResult {
         let patch = match self.world.adapter() {
             Some(adapter) => adapter_mapping::translate_patch(adapter, name, &spec)
-                .ok_or_else(|| self.unsupported(doing))?,
+                .ok_or_else(|| self.unsupported_in_world_error(doing))?,
             None => json!({"spec": spec}),
         };
         merge_patch(&self.clusters_api(), name, &patch).await.context(doing)
@@ -92,7 +94,7 @@ impl User {
             "apiVersion": "etcd.etcd.io/v1alpha1",
             "kind": "EtcdCluster",
             "metadata": {"name": cluster.name, "namespace": self.namespace},
-            "spec": cluster.spec(),
+            "spec": cluster.to_etcd_cluster_spec(),
         });
         if *self.writes_much.lock() {
             super::cluster::raise_backend_quota(&mut resource["spec"]);

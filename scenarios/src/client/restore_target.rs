@@ -9,7 +9,9 @@ use etcd_client::{CompactionOptions, DeleteOptions, GetOptions, KeyValue, PutOpt
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{BACKUP_PVC_NAME, Cluster, Context, User, UserResult, manual_edits::ETCD_CLUSTERS};
+use super::{
+    BACKUP_PVC_NAME, Cluster, KubeErrorContext, User, UserResult, manual_edits::ETCD_CLUSTERS,
+};
 
 /// A key that is written with a long lease, to check that a restore preserves leases.
 const LEASED_KEY: &str = "scenarios/leased";
@@ -18,16 +20,16 @@ const LEASE_TTL_SECS: i64 = 36_000;
 
 /// How long after recording a recovery point the test assumes that it is archived. The status cannot confirm this: it
 /// says `following: true` even while the archiver lags slightly, and is refreshed only periodically.
-const STATUS_UPDATE_DELAY: Duration = Duration::from_secs(45);
+const ASSUMED_ARCHIVING_DELAY: Duration = Duration::from_secs(45);
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
-pub(super) struct RecordedTarget {
+pub(super) struct RecordedRestoreTarget {
     revision: i64,
     /// When the target was recorded, as time since the run started.
     at: Duration,
     then: Timestamp,
-    keys: BTreeMap<Vec<u8>, KeyState>,
+    keys: BTreeMap<Vec<u8>, RecordedKeyValue>,
     /// The ID of the lease on `LEASED_KEY`.
     lease: i64,
     /// Whether a restore to this target was requested and is not verified yet.
@@ -35,7 +37,7 @@ pub(super) struct RecordedTarget {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct KeyState {
+struct RecordedKeyValue {
     value: Vec<u8>,
     created: i64,
     modified: i64,
@@ -43,7 +45,7 @@ struct KeyState {
     lease: i64,
 }
 
-impl std::fmt::Display for KeyState {
+impl std::fmt::Display for RecordedKeyValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { value, created, modified, version, lease } = self;
         write!(f, "\"{}\" ", value.escape_ascii())?;
@@ -52,7 +54,7 @@ impl std::fmt::Display for KeyState {
     }
 }
 
-impl From<&KeyValue> for KeyState {
+impl From<&KeyValue> for RecordedKeyValue {
     fn from(kv: &KeyValue) -> Self {
         Self {
             value: kv.value().to_vec(),
@@ -72,8 +74,11 @@ impl User {
         within: Span,
     ) -> WorldResult {
         self.ensure_backup_pvc().await?;
-        let found =
-            self.api(ETCD_CLUSTERS).get(&cluster.name).await.context("read the EtcdCluster")?;
+        let found = self
+            .namespaced_dynamic_api(ETCD_CLUSTERS)
+            .get(&cluster.name)
+            .await
+            .context("read the EtcdCluster")?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
             "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
@@ -85,7 +90,7 @@ impl User {
     /// Saves all keys and the current revision as the state that a later point-in-time recovery must reproduce. First
     /// writes a leased key and a multi-key transaction, so that the recovery is tested on those too.
     pub(crate) async fn record_restore_target(&self) -> WorldResult {
-        let recorded = self.retry_etcd(async |client| {
+        let recorded = self.retry_etcd_request(async |client| {
             let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
             client.put(LEASED_KEY, "a", Some(PutOptions::new().with_lease(lease))).await?;
             let put = |key| TxnOp::put(key, "a", None);
@@ -98,7 +103,7 @@ impl User {
         let (revision, keys, lease) = recorded.await?;
         let (at, then) = (self.elapsed(), self.world.clock().now());
         *self.restore_target.lock() =
-            Some(RecordedTarget { revision, at, then, keys, lease, is_awaited: false });
+            Some(RecordedRestoreTarget { revision, at, then, keys, lease, is_awaited: false });
         Ok(())
     }
 
@@ -108,7 +113,11 @@ impl User {
         let Some((at, then)) = recorded else {
             return Ok(Some("no restore target was recorded".to_owned()));
         };
-        let found = self.api(ETCD_CLUSTERS).get(cluster).await.context("read the EtcdCluster")?;
+        let found = self
+            .namespaced_dynamic_api(ETCD_CLUSTERS)
+            .get(cluster)
+            .await
+            .context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!("status.backup.continuous is {status}")));
@@ -121,7 +130,7 @@ impl User {
             )));
         }
         let age = self.elapsed().saturating_sub(at);
-        Ok((age < STATUS_UPDATE_DELAY)
+        Ok((age < ASSUMED_ARCHIVING_DELAY)
             .then(|| "status.backup.continuous does not cover the restore target yet".to_owned()))
     }
 
@@ -130,7 +139,7 @@ impl User {
         let Some(revision) = self.restore_target.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
         };
-        let wiped = self.retry_etcd(async |client| {
+        let wiped = self.retry_etcd_request(async |client| {
             let all = DeleteOptions::new().with_all_keys();
             let deleted = client.delete("", Some(all)).await?;
             let last = deleted.header().map(|it| it.revision()).unwrap_or_default();
@@ -146,11 +155,11 @@ impl User {
 
     /// After a point-in-time recovery, compares all keys with the recorded target and describes the first difference.
     /// Returns `None` if no recovery was requested. Call this before clients write again.
-    pub(crate) async fn check_target_restored(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn check_restore_matches_target(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);
         };
-        let differs = self.compare_with_target(&target, true).await?;
+        let differs = self.compare_with_restore_target(&target, true).await?;
         if let Some(target) = self.restore_target.lock().as_mut() {
             target.is_awaited = false;
         }
@@ -158,22 +167,22 @@ impl User {
     }
 
     /// Checks that no key recorded for point-in-time recovery is lost, and describes any loss. Allows newer writes.
-    pub(crate) async fn check_target_readable(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn check_restore_target_keys_kept(&self) -> UserResult<Option<String>> {
         let target = self.restore_target.lock().clone();
         match target {
-            Some(target) => self.compare_with_target(&target, false).await,
+            Some(target) => self.compare_with_restore_target(&target, false).await,
             None => Ok(Some("no restore target was recorded".to_owned())),
         }
     }
 
-    async fn compare_with_target(
+    async fn compare_with_restore_target(
         &self,
-        target: &RecordedTarget,
+        target: &RecordedRestoreTarget,
         exactly: bool,
     ) -> UserResult<Option<String>> {
-        let read = self.retry_etcd(async |client| {
+        let read = self.retry_etcd_request(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
-            let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), KeyState::from(kv)));
+            let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), RecordedKeyValue::from(kv)));
             let keys: BTreeMap<_, _> = keys.collect();
             let lease = client.lease_time_to_live(target.lease, None).await?.granted_ttl();
             Ok((keys, lease))

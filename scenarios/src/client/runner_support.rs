@@ -11,7 +11,7 @@ use chaos::{
     traffic::{Connector, Traffic, TrafficRates, Watcher},
     world::{WorldOperationError, WorldResult},
 };
-use simulator::kubernetes::api::ChurnCount;
+use simulator::kubernetes::api::CreateDeleteCounts;
 
 use super::{
     Cluster, User, UserResult, external_etcd, inventory, issuer, second_cluster_name,
@@ -23,7 +23,7 @@ const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The objects that remain after a cluster is deleted, each as `Kind/name`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Leftovers {
+pub struct LeftoverObjects {
     pub volumes: Vec<String>,
     pub others: Vec<String>,
 }
@@ -61,7 +61,7 @@ impl User {
     }
 
     /// Whether a fault prevents the operator from working, or did so very recently.
-    pub(crate) fn is_operator_hindered(&self) -> bool {
+    pub(crate) fn is_operator_impaired_by_fault(&self) -> bool {
         self.faults.is_operator_impaired()
     }
 
@@ -70,7 +70,7 @@ impl User {
         let (mut observation, endpoint) = self.observe_cluster(&cluster.name, true).await?;
         observation.destructive_calls = self.world.destructive_calls();
         self.endpoint.set_cluster_endpoint(endpoint);
-        self.placeholders.lock().observe(&observation);
+        self.placeholders.lock().update_from_observation(&observation);
         *self.last_observed.lock() = Some(cluster.name.clone());
         Ok(observation)
     }
@@ -83,19 +83,26 @@ impl User {
     }
 
     /// Lists the objects created since the first action, except the user's own and those of the second cluster.
-    pub(crate) async fn leftovers(&self, cluster: &Cluster) -> UserResult<Leftovers> {
-        let mut left = Leftovers::default();
+    pub(crate) async fn list_leftover_objects(
+        &self,
+        cluster: &Cluster,
+    ) -> UserResult<LeftoverObjects> {
+        let mut left = LeftoverObjects::default();
         let second_cluster = second_cluster_name(&cluster.name);
-        let own: Vec<String> =
-            self.user_objects.lock().iter().map(user_objects::CreatedObject::identity).collect();
+        let own: Vec<String> = self
+            .user_objects
+            .lock()
+            .iter()
+            .map(user_objects::UserObjectAsCreated::kind_name_and_uid)
+            .collect();
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
-                || object.belongs_to(&second_cluster)
-                || object.belongs_to(super::BACKUP_PVC_NAME)
-                || object.belongs_to(third_party_tools::USER_SERVICE_NAME)
-                || object.belongs_to(external_etcd::EXTERNAL_ETCD_NAME)
-                || object.belongs_to(issuer::ISSUER_NAME)
+                || object.is_named_after(&second_cluster)
+                || object.is_named_after(super::BACKUP_PVC_NAME)
+                || object.is_named_after(third_party_tools::USER_SERVICE_NAME)
+                || object.is_named_after(external_etcd::EXTERNAL_ETCD_NAME)
+                || object.is_named_after(issuer::ISSUER_NAME)
             {
                 continue;
             }
@@ -110,7 +117,7 @@ impl User {
         let created = self.user_objects.lock().clone();
         let mut changes = Vec::new();
         for object in &created {
-            changes.extend(self.describe_change(object).await?);
+            changes.extend(self.describe_user_object_change(object).await?);
         }
         Ok(changes)
     }
@@ -126,7 +133,7 @@ impl User {
         Traffic::start(rates, &connector, self.world.clock(), |task| self.world.spawn(task))
     }
 
-    pub(crate) async fn read_back(
+    pub(crate) async fn read_back_writes(
         &self,
         history: &History,
     ) -> UserResult<read_back::ReadBackReport> {
@@ -151,13 +158,15 @@ impl User {
 
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Empty unless
     /// Kubernetes is simulated.
-    pub(crate) fn object_counts(&self) -> BTreeMap<String, ChurnCount> {
+    pub(crate) fn object_create_delete_counts(&self) -> BTreeMap<String, CreateDeleteCounts> {
         let kubernetes = self.world.kubernetes();
-        kubernetes.map(|it| it.with_api(|api| api.churn_counts().clone())).unwrap_or_default()
+        kubernetes
+            .map(|it| it.with_api_server_state(|api| api.churn_counts().clone()))
+            .unwrap_or_default()
     }
 
     /// Counts the fuzzing coverage targets, such as a stale read, that the operator's calls have hit, by target name.
-    pub(crate) fn situation_counts(&self) -> BTreeMap<String, u64> {
-        self.world.wire().map(|it| it.situation_counts()).unwrap_or_default()
+    pub(crate) fn coverage_target_hit_counts(&self) -> BTreeMap<String, u64> {
+        self.world.wire().map(|it| it.coverage_counts()).unwrap_or_default()
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use chaos::{observation::ForbiddenAct, world::WorldResult};
+use chaos::{observation::ForbiddenBehavior, world::WorldResult};
 use kube::{
     ResourceExt,
     api::{DeleteParams, DynamicObject, ListParams, PostParams},
@@ -12,7 +12,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    Context, User, UserResult,
+    KubeErrorContext, User, UserResult,
     backups::create_if_absent,
     manual_edits::{ETCD_BACKUPS, PODS, RESOURCE_QUOTAS, SERVICES, merge_patch},
     resource::force_apply,
@@ -20,18 +20,19 @@ use super::{
 
 /// The name of the Service that the user creates with its own label selector.
 pub(super) const USER_SERVICE_NAME: &str = "way-in-of-ours";
-const SELECTOR_LABEL: &str = "scenarios/way-in";
+const USER_SERVICE_SELECTOR_LABEL: &str = "scenarios/way-in";
 
 /// The name of the ResourceQuota that limits the pod count to the cluster size.
 const POD_QUOTA_NAME: &str = "just-fits";
 
 impl User {
     pub(crate) async fn delete_pod_quota(&self) -> WorldResult {
-        self.delete(RESOURCE_QUOTAS, POD_QUOTA_NAME, "delete the ResourceQuota").await
+        self.delete_by_type_and_name(RESOURCE_QUOTAS, POD_QUOTA_NAME, "delete the ResourceQuota")
+            .await
     }
 
     pub(crate) async fn recreate_backup_objects(&self) -> WorldResult {
-        let backups = self.api(ETCD_BACKUPS);
+        let backups = self.namespaced_dynamic_api(ETCD_BACKUPS);
         let found = backups.list(&ListParams::default()).await.context("list the EtcdBackups")?;
         for backup in found {
             let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
@@ -61,16 +62,22 @@ impl User {
             "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
             "spec": {"hard": {"pods": pods}},
         });
-        create_if_absent(&self.api(RESOURCE_QUOTAS), quota, "create the ResourceQuota").await
+        create_if_absent(
+            &self.namespaced_dynamic_api(RESOURCE_QUOTAS),
+            quota,
+            "create the ResourceQuota",
+        )
+        .await
     }
 
     pub(crate) async fn create_user_service(&self, cluster: &str) -> WorldResult {
-        let labels = json!({SELECTOR_LABEL: "yes"});
+        let labels = json!({USER_SERVICE_SELECTOR_LABEL: "yes"});
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": {"name": USER_SERVICE_NAME},
             "spec": {"selector": labels, "ports": [{"port": 2379}]},
         });
-        create_if_absent(&self.api(SERVICES), service, "create a Service").await?;
+        create_if_absent(&self.namespaced_dynamic_api(SERVICES), service, "create a Service")
+            .await?;
         let patch = json!({"spec": {"podTemplate": {"metadata": {"labels": labels}}}});
         merge_patch(&self.clusters_api(), cluster, &patch).await.context("label the pods")?;
         *self.has_label_service.lock() = true;
@@ -81,14 +88,14 @@ impl User {
     pub(super) async fn find_non_member_pods(
         &self,
         cluster: &str,
-    ) -> UserResult<Vec<ForbiddenAct>> {
+    ) -> UserResult<Vec<ForbiddenBehavior>> {
         if !*self.has_label_service.lock() {
             return Ok(Vec::new());
         }
         let pods = match self.read_simulated_objects(cluster) {
             Some(stored) => stored.pods,
             None => {
-                let found = self.api(PODS).list(&ListParams::default()).await;
+                let found = self.namespaced_dynamic_api(PODS).list(&ListParams::default()).await;
                 let found = found.context("list the pods")?;
                 let pods = found.items.into_iter().map(serde_json::to_value);
                 pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()
@@ -96,7 +103,7 @@ impl User {
         };
         let strays = pods.iter().filter(|pod| is_selected_non_member(pod, cluster));
         let names = strays.filter_map(|pod| pod["metadata"]["name"].as_str());
-        Ok(names.map(|name| ForbiddenAct::Stray(name.to_owned())).collect())
+        Ok(names.map(|name| ForbiddenBehavior::Stray(name.to_owned())).collect())
     }
 }
 
@@ -121,7 +128,7 @@ fn is_selected_non_member(pod: &Value, cluster: &str) -> bool {
     let conditions = pod["status"]["conditions"].as_array();
     let is_ready =
         conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True");
-    pod["metadata"]["labels"][SELECTOR_LABEL] == "yes" && is_ready && !is_member
+    pod["metadata"]["labels"][USER_SERVICE_SELECTOR_LABEL] == "yes" && is_ready && !is_member
 }
 
 #[cfg(test)]
@@ -132,7 +139,7 @@ mod tests {
     fn a_ready_pod_with_the_label_is_a_member_or_a_stray() {
         let pod = |name: &str, label: &str| {
             json!({
-                "metadata": {"name": name, "labels": {SELECTOR_LABEL: label}},
+                "metadata": {"name": name, "labels": {USER_SERVICE_SELECTOR_LABEL: label}},
                 "status": {"conditions": [{"type": "Ready", "status": "True"}]},
             })
         };

@@ -6,29 +6,30 @@ use kube::api::{DynamicObject, PostParams};
 use serde_json::{Value, json};
 
 use super::{
-    Context, User, UserObject, UserResult,
+    KubeErrorContext, User, UserObject, UserResult,
     manual_edits::{
-        CONFIG_MAPS, DISRUPTION_BUDGETS, LIMIT_RANGES, RESOURCE_QUOTAS, ResourceType, SERVICES,
+        CONFIG_MAPS, DISRUPTION_BUDGETS, GroupVersionKindPlural, LIMIT_RANGES, RESOURCE_QUOTAS,
+        SERVICES,
     },
     objects::UserObjectKind,
 };
 
 /// A user-owned object as it was right after creation.
 #[derive(Clone, Debug)]
-pub(super) struct CreatedObject {
+pub(super) struct UserObjectAsCreated {
     own: UserObject,
     object: Value,
 }
 
-impl CreatedObject {
+impl UserObjectAsCreated {
     /// Returns `KIND/NAME/UID`.
-    pub(super) fn identity(&self) -> String {
+    pub(super) fn kind_name_and_uid(&self) -> String {
         let uid = self.object["metadata"]["uid"].as_str().unwrap_or_default();
         format!("{}/{}/{uid}", self.own.kind, self.own.name)
     }
 }
 
-fn resource_type(own: &UserObject) -> ResourceType {
+fn resource_type(own: &UserObject) -> GroupVersionKindPlural {
     match own.kind {
         UserObjectKind::ConfigMap => CONFIG_MAPS,
         UserObjectKind::Service => SERVICES,
@@ -42,27 +43,36 @@ impl User {
     pub(crate) async fn create_user_object(&self, own: Option<UserObject>) -> WorldResult {
         let Some(own) = own else { return Ok(()) };
         let doing = format!("create the {own}");
-        let object: DynamicObject = serde_json::from_value(manifest(&own)).context(&doing)?;
-        let created = self.api(resource_type(&own)).create(&PostParams::default(), &object).await;
+        let object: DynamicObject =
+            serde_json::from_value(user_object_manifest(&own)).context(&doing)?;
+        let created = self
+            .namespaced_dynamic_api(resource_type(&own))
+            .create(&PostParams::default(), &object)
+            .await;
         let object = serde_json::to_value(created.context(&doing)?).context(&doing)?;
-        self.user_objects.lock().push(CreatedObject { own, object });
+        self.user_objects.lock().push(UserObjectAsCreated { own, object });
         Ok(())
     }
 
     pub(crate) async fn delete_user_object(&self, own: Option<UserObject>) -> WorldResult {
         let Some(own) = own else { return Ok(()) };
         self.user_objects.lock().retain(|created| created.own != own);
-        self.delete(resource_type(&own), &own.name, &format!("delete the {own}")).await
+        self.delete_by_type_and_name(resource_type(&own), &own.name, &format!("delete the {own}"))
+            .await
     }
 
     /// Describes how the object was modified or deleted since its creation, or returns `None` if it is unchanged.
-    pub(super) async fn describe_change(
+    pub(super) async fn describe_user_object_change(
         &self,
-        created: &CreatedObject,
+        created: &UserObjectAsCreated,
     ) -> UserResult<Option<String>> {
         let own = &created.own;
         let doing = format!("read the {own}");
-        let found = self.api(resource_type(own)).get_opt(&own.name).await.context(&doing)?;
+        let found = self
+            .namespaced_dynamic_api(resource_type(own))
+            .get_opt(&own.name)
+            .await
+            .context(&doing)?;
         let Some(found) = found else { return Ok(Some(format!("the {own} was deleted"))) };
         let found = serde_json::to_value(found).context(&doing)?;
         let (before, now) = (user_writable_fields(&created.object), user_writable_fields(&found));
@@ -70,7 +80,7 @@ impl User {
     }
 }
 
-fn manifest(own: &UserObject) -> Value {
+fn user_object_manifest(own: &UserObject) -> Value {
     let labels = json!({"app": "something-else"});
     let (version, content) = match own.kind {
         UserObjectKind::ConfigMap => ("v1", ("data", json!({"app.conf": "mine"}))),

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Event;
 use kube::{Api, api::ListParams};
 
-use super::{Context, User, UserResult};
+use super::{KubeErrorContext, User, UserResult};
 
 impl User {
     /// Returns the namespace's distinct Warning events, oldest first, as `("KIND/NAME REASON", message)`.
@@ -12,7 +12,7 @@ impl User {
         let listed = events.list(&ListParams::default()).await;
         let mut events = listed.context("list the events")?.items;
         events.retain(|event| event.type_.as_deref() == Some("Warning"));
-        events.sort_by_key(last_seen);
+        events.sort_by_key(latest_event_timestamp);
         let mut warnings: Vec<(String, String)> = Vec::new();
         for event in events {
             let object = &event.involved_object;
@@ -28,7 +28,7 @@ impl User {
 }
 
 /// Returns when the Event last occurred. Checks all its timestamps, since each event recorder sets different ones.
-fn last_seen(event: &Event) -> Option<jiff::Timestamp> {
+fn latest_event_timestamp(event: &Event) -> Option<jiff::Timestamp> {
     let series = event.series.as_ref().and_then(|it| it.last_observed_time.as_ref());
     let last = event.last_timestamp.as_ref().map(|it| it.0);
     let created = event.metadata.creation_timestamp.as_ref().map(|it| it.0);

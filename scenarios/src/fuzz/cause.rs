@@ -6,10 +6,10 @@ use chaos::Violation;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    oracles::{durability::KEEPS_REACHABLE_WRITES, spec::VALID_SPEC_IS_ACCEPTED},
+    oracles::{durability::KEEPS_SAVED_WRITES_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT},
     report::{
         Verdict,
-        log_capture::{LoggedPlan, NO_ERROR_LOGGED_RULE},
+        log_capture::{LoggedPlan, NO_ERROR_LOGGED_INVARIANT},
         run::{ClusterSnapshot, MarkerKind, RunEvent, RunOutcome},
     },
 };
@@ -19,14 +19,14 @@ const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 
 /// Invariants that several unrelated bugs can violate. Their failures are also grouped by the violation's message.
 const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
-    &[NO_ERROR_LOGGED_RULE, VALID_SPEC_IS_ACCEPTED, KEEPS_REACHABLE_WRITES];
+    &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, KEEPS_SAVED_WRITES_INVARIANT];
 
 /// The maximum number of words of a message that are used for grouping. Later words are details, such as object lists.
 const MAX_MESSAGE_WORDS: usize = 24;
 
 /// The key for grouping failed runs. Two failures with equal causes count as one bug.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Cause {
+pub struct FailureCause {
     pub verdict: String,
     /// What went wrong: the violated invariant's name, what the planner is stuck on, or the normalized error message.
     pub what: String,
@@ -36,7 +36,7 @@ pub struct Cause {
     pub call: Option<String>,
 }
 
-impl Cause {
+impl FailureCause {
     /// Derives the cause of a failed run. This is the only place that decides whether two failures are the same bug.
     pub(super) fn from_outcome(outcome: &RunOutcome, context: &FailureContext) -> Self {
         let verdict = outcome.verdict.to_string();
@@ -50,7 +50,8 @@ impl Cause {
             return Self { verdict, what, rule, call: offending.map(|call| call.kind.clone()) };
         }
         // A stuck planner fails whichever expectation comes next, so its symptoms would count as several bugs.
-        let stuck = context.stuck_step().filter(|_| outcome.verdict == Verdict::Liveness);
+        let stuck =
+            context.stuck_planner_activity().filter(|_| outcome.verdict == Verdict::Liveness);
         if let Some((step, rule)) = stuck {
             let what = format!("the planner is stuck at {step}");
             return Self { verdict, what, rule, call: None };
@@ -64,7 +65,7 @@ impl Cause {
     }
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for FailureCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)?;
         self.call.iter().try_for_each(|call| write!(f, "; call: {call}"))?;
@@ -83,11 +84,11 @@ fn normalize_message(message: &str) -> String {
     words.join(" ")
 }
 
-/// What the operator did during a run: planner decisions and destructive calls. Input to [`Cause::from_outcome`].
+/// What the operator did during a run: planner decisions and destructive calls. Input to [`FailureCause::from_outcome`].
 #[derive(Debug, Default)]
 pub(super) struct FailureContext {
     cluster: String,
-    calls: Vec<DestructiveCall>,
+    calls: Vec<AttributedDestructiveCall>,
     /// What the operator's planner last decided to do or wait for, and the deciding rule. `None` if it is idle.
     step: Option<PlannerActivity>,
     /// Time spent per planner action or wait. Reset when the planner idles, the user acts or a fault starts or ends.
@@ -100,7 +101,7 @@ type PlannerActivity = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
-struct DestructiveCall {
+struct AttributedDestructiveCall {
     seen_at: Duration,
     /// The request as it appears in violation messages, such as `DELETE pods demo-1`.
     text: String,
@@ -113,15 +114,15 @@ impl FailureContext {
         Self { cluster: name.to_owned(), ..Self::default() }
     }
 
-    pub(super) fn record(&mut self, event: &RunEvent) {
+    pub(super) fn record_run_event(&mut self, event: &RunEvent) {
         match event {
-            RunEvent::Looked(snapshot) => self.observe(snapshot),
+            RunEvent::Looked(snapshot) => self.record_cluster_snapshot(snapshot),
             RunEvent::Marked(mark) if mark.about != MarkerKind::Violation => self.spent.clear(),
             _ => {}
         }
     }
 
-    fn observe(&mut self, snapshot: &ClusterSnapshot) {
+    fn record_cluster_snapshot(&mut self, snapshot: &ClusterSnapshot) {
         if let Some(step) = &self.step {
             *self.spent.entry(step.clone()).or_default() += snapshot.at.saturating_sub(self.now);
         }
@@ -138,14 +139,14 @@ impl FailureContext {
         }
     }
 
-    fn offending_call(&self, violation: &Violation) -> Option<&DestructiveCall> {
+    fn offending_call(&self, violation: &Violation) -> Option<&AttributedDestructiveCall> {
         let mut calls = self.calls.iter();
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
     /// Returns the planner activity that took the most time, if that is at least [`STUCK_PLANNER_THRESHOLD`]. The last
     /// activity is not used, because in a retry loop it varies by seed, so one bug would get several causes.
-    fn stuck_step(&self) -> Option<PlannerActivity> {
+    fn stuck_planner_activity(&self) -> Option<PlannerActivity> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
         (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())
     }
@@ -153,13 +154,13 @@ impl FailureContext {
 
 /// Parses the operator request `text`, and finds the planner rule whose action sends that kind of request. Other rules
 /// that were active at the time are ignored: they vary by seed, and would split one bug into several causes.
-fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> DestructiveCall {
+fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> AttributedDestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
     let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
-    let plan = snapshot.plans.causing_call(&request).pop();
-    DestructiveCall {
+    let plan = snapshot.plans.plans_causing(&request).pop();
+    AttributedDestructiveCall {
         seen_at: snapshot.at,
         text: text.to_owned(),
         kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),
@@ -170,13 +171,13 @@ fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> Destructive
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{log_capture::LoggedPlans, run::RunResult};
+    use crate::report::{log_capture::LoggedPlans, run::RunOutcomeWithTrace};
 
     /// Builds a `FailureContext` from `(second, plan, destructive call)` observations.
     fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> FailureContext {
         let mut context = FailureContext::for_cluster("demo");
         for (second, plan, call) in observations {
-            context.record(&RunEvent::Looked(Box::new(ClusterSnapshot {
+            context.record_run_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(*second),
                 plans: LoggedPlans { previous: None, new: vec![plan.clone()] },
                 destructive_calls: call.iter().map(ToString::to_string).collect(),
@@ -187,14 +188,21 @@ mod tests {
     }
 
     fn outcome(verdict: Verdict, reason: &str) -> RunOutcome {
-        RunOutcome { verdict, ..RunResult::crashed(reason.to_owned(), Duration::ZERO).outcome }
+        RunOutcome {
+            verdict,
+            ..RunOutcomeWithTrace::from_crash(reason.to_owned(), Duration::ZERO).outcome
+        }
     }
 
-    fn violation_cause(invariant: &'static str, evidence: &str, context: &FailureContext) -> Cause {
+    fn violation_cause(
+        invariant: &'static str,
+        evidence: &str,
+        context: &FailureContext,
+    ) -> FailureCause {
         let at = Duration::from_secs(9);
         let violations = vec![Violation { invariant, at, evidence: evidence.to_owned() }];
         let outcome = RunOutcome { violations, ..outcome(Verdict::Safety, evidence) };
-        Cause::from_outcome(&outcome, context)
+        FailureCause::from_outcome(&outcome, context)
     }
 
     #[test]
@@ -222,8 +230,9 @@ mod tests {
 
     #[test]
     fn different_errors_in_the_log_of_the_operator_are_different_causes() {
-        let cause =
-            |evidence| violation_cause(NO_ERROR_LOGGED_RULE, evidence, &FailureContext::default());
+        let cause = |evidence| {
+            violation_cause(NO_ERROR_LOGGED_INVARIANT, evidence, &FailureContext::default())
+        };
         assert_eq!(cause("demo-1 is removed twice"), cause("demo-2 is removed twice"));
         assert_ne!(cause("demo-1 is removed twice"), cause("demo-1 has no claim"));
     }
@@ -233,7 +242,7 @@ mod tests {
         let waits = |reason| LoggedPlan::with_waiting_reason("promote learners", reason);
         let cause = |message, last: &LoggedPlan, end| {
             let seen = [(0, waits("LearnerBehind"), None), (end, last.clone(), None)];
-            Cause::from_outcome(&outcome(Verdict::Liveness, message), &context_from(&seen))
+            FailureCause::from_outcome(&outcome(Verdict::Liveness, message), &context_from(&seen))
                 .to_string()
         };
         let stuck = "the planner is stuck at LearnerBehind; planner rule: promote learners";

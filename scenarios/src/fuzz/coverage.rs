@@ -22,7 +22,7 @@ const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
 
 /// How often the operator's planner used each of its rules, actions and reasons for waiting.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage {
+pub struct PlannerCoverage {
     rules: BTreeMap<String, u64>,
     actions: BTreeMap<String, u64>,
     waiting_reasons: BTreeMap<String, u64>,
@@ -41,7 +41,7 @@ pub(crate) struct CoverageSection<'a> {
     pub exempt: BTreeMap<&'static str, &'static str>,
 }
 
-impl Coverage {
+impl PlannerCoverage {
     pub(crate) fn record_plan(&mut self, plan: &LoggedPlan) {
         let fields = [
             (&mut self.rules, &plan.rule),
@@ -65,7 +65,7 @@ impl Coverage {
         *self == Self::default()
     }
 
-    pub(crate) fn sections(&self) -> [CoverageSection<'_>; 3] {
+    pub(crate) fn coverage_by_category(&self) -> [CoverageSection<'_>; 3] {
         let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
             build_section("planner rules", &rules, &self.rules, &[]),
@@ -74,8 +74,8 @@ impl Coverage {
         ]
     }
 
-    pub(crate) fn is_complete(&self) -> bool {
-        self.sections().iter().all(|section| section.never_reached.is_empty())
+    pub(crate) fn is_everything_covered(&self) -> bool {
+        self.coverage_by_category().iter().all(|section| section.never_reached.is_empty())
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn coverage_is_complete_once_the_sum_has_every_name_that_is_not_exempt() {
-        let (mut most, mut rest) = (Coverage::default(), Coverage::default());
+        let (mut most, mut rest) = (PlannerCoverage::default(), PlannerCoverage::default());
         for rule in rule_names() {
             Action::NAMES
                 .iter()
@@ -121,12 +121,12 @@ mod tests {
         for reason in Waiting::NAMES.iter().filter(|reason| !skipped.contains(reason)) {
             most.record_plan(&LoggedPlan::with_waiting_reason("add members", reason));
         }
-        let missing = most.sections().map(|section| section.never_reached);
+        let missing = most.coverage_by_category().map(|section| section.never_reached);
         assert_eq!(missing, [vec![], vec![], vec!["Stopping"]]);
-        assert!(!most.is_complete());
+        assert!(!most.is_everything_covered());
         rest.record_plan(&LoggedPlan::with_waiting_reason("add members", "Stopping"));
         most.add(&rest);
-        assert!(most.is_complete());
-        assert!(most.sections()[2].exempt.contains_key("LoginRequired"));
+        assert!(most.is_everything_covered());
+        assert!(most.coverage_by_category()[2].exempt.contains_key("LoginRequired"));
     }
 }

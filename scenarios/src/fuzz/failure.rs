@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use chaos::mutants::PlantedBug;
 use serde::{Deserialize, Serialize};
 
-use super::Attempt;
+use super::FuzzRunResult;
 use crate::{
     report::reproduce,
     scenario::{Action, Instruction, Scenario, ScenarioOptions},
@@ -16,7 +16,7 @@ use crate::{
 /// A failed fuzzing run and its smallest known reproducing scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FuzzFailure {
-    pub attempt: Attempt,
+    pub attempt: FuzzRunResult,
     /// The path of the file with the smallest failing scenario.
     pub scenario: String,
     pub faults: usize,
@@ -60,7 +60,7 @@ pub(crate) fn instruction_count(scenario: &Scenario) -> usize {
 #[must_use]
 pub fn with_failure_header(
     scenario: &Scenario,
-    failed: &Attempt,
+    failed: &FuzzRunResult,
     planted: Option<&'static PlantedBug>,
     was_shrunk: bool,
 ) -> Scenario {
@@ -81,14 +81,14 @@ pub fn with_failure_header(
 #[cfg(test)]
 impl FuzzFailure {
     /// Builds a safety failure for unit tests, with `what` as its reason and cause.
-    pub(crate) fn sample(seed: u64, what: &str) -> Self {
+    pub(crate) fn example_for_tests(seed: u64, what: &str) -> Self {
         let verdict = crate::report::Verdict::Safety;
-        let attempt = Attempt {
+        let attempt = FuzzRunResult {
             seed,
-            symptom: super::Symptom { verdict: verdict.to_string(), what: what.to_owned() },
+            symptom: super::FailureSymptom { verdict: verdict.to_string(), what: what.to_owned() },
             reason: Some(what.to_owned()),
-            cause: super::cause::Cause::from_message(verdict, what),
-            ..Attempt::default()
+            cause: super::cause::FailureCause::from_message(verdict, what),
+            ..FuzzRunResult::default()
         };
         let (scenario, reproduce) = (format!("fuzz-{seed}.scenario"), "scenarios run x".to_owned());
         Self {

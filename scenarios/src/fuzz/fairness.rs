@@ -4,6 +4,7 @@
 
 use chaos::targeting::{FaultTarget, FaultTrigger};
 
+pub use crate::compat::fuzz_fairness::*;
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, actions::data::APPROVE_RECOVERY,
     state::ScenarioState,
@@ -15,11 +16,11 @@ use crate::scenario::{
 /// # Errors
 ///
 /// Returns the reason why even a correct operator could fail the scenario.
-pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
+pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
     if scenario.unscripted {
-        return super::unscripted::check(scenario);
+        return super::unscripted::check_scenario_is_passable(scenario);
     }
-    let is_approved = scenario.instructions().any(|it| *it == APPROVE_RECOVERY.once());
+    let is_approved = scenario.instructions().any(|it| *it == APPROVE_RECOVERY.to_instruction());
     let mut state = FairnessChecker {
         state: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
         may_be_faulty: false,
@@ -33,7 +34,7 @@ pub fn check(scenario: &Scenario) -> Result<(), &'static str> {
 ///
 /// If those actions are gone, even a correct operator could fail the expectation. Which actions matter is unknown, so
 /// the cluster size and all actions since the last `expect N members` must be unchanged.
-pub(super) fn preserves_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
+pub(super) fn keeps_actions_for_expectations(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
 }
@@ -81,8 +82,9 @@ impl FairnessChecker {
     fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
             Instruction::Do(Action::Strike(scheduled)) => {
-                let is_many = scheduled.fault.target().is_some_and(FaultTarget::is_group)
-                    || matches!(scheduled.trigger, FaultTrigger::Every(..));
+                let is_many =
+                    scheduled.fault.target().is_some_and(FaultTarget::selects_multiple_members)
+                        || matches!(scheduled.trigger, FaultTrigger::Every(..));
                 if scheduled.fault.definition().destroys_data {
                     self.lost = self.lost.saturating_add(if is_many { 2 } else { 1 });
                 }
@@ -154,7 +156,7 @@ mod tests {
 
     fn check_lines(lines: &str) -> Result<(), &'static str> {
         let text = format!("cluster demo: size 3, version 3.5.21\nstep \"a\"\n{lines}");
-        check(&parse(&text).unwrap_or_else(|errors| panic!("{errors:?}")))
+        check_passable(&parse(&text).unwrap_or_else(|errors| panic!("{errors:?}")))
     }
 
     #[test]

@@ -41,7 +41,7 @@ impl AddAssign for FaultCounts {
 }
 
 /// Tracks which scenario instructions a run has executed and which faults it has injected.
-pub(super) struct FaultLog<'a> {
+pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
     /// Entry `i` is a time by which instruction `i` had certainly run. Ends at the last instruction known to have run.
@@ -52,7 +52,7 @@ pub(super) struct FaultLog<'a> {
     now: Duration,
 }
 
-impl<'a> FaultLog<'a> {
+impl<'a> FaultInjectionTracker<'a> {
     pub(super) fn new(scenario: &'a Scenario) -> Self {
         let steps = scenario.steps.iter().enumerate();
         let lines =
@@ -66,7 +66,7 @@ impl<'a> FaultLog<'a> {
         }
     }
 
-    pub(super) fn record(&mut self, event: &RunEvent) {
+    pub(super) fn record_run_event(&mut self, event: &RunEvent) {
         match event {
             RunEvent::Began { .. } => self.steps_began.push(self.now),
             RunEvent::Looked(snapshot) => self.now = self.now.max(snapshot.at),
@@ -110,7 +110,7 @@ impl<'a> FaultLog<'a> {
         let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
-            if self.consume_injection(scheduled, step)
+            if self.take_matching_injection(scheduled, step)
                 && consume_operator_kill(scheduled, &mut kills)
             {
                 landings.landed += 1;
@@ -123,7 +123,7 @@ impl<'a> FaultLog<'a> {
         landings
     }
 
-    fn consume_injection(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
+    fn take_matching_injection(&mut self, scheduled: &ScheduledFault, step: usize) -> bool {
         let Some(began) = self.steps_began.get(step) else { return false };
         let fault = scheduled.fault.to_string();
         let found = self.injected.iter().position(|(at, what)| at >= began && *what == fault);
@@ -162,7 +162,7 @@ fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fuzz::run_attempt, scenario::parse};
+    use crate::{fuzz::run_fuzz_scenario, scenario::parse};
 
     /// Runs the scenario lines and returns the fault counts as `[landed, missed, not_due]`.
     fn run_and_count_faults(lines: &str) -> [u64; 3] {
@@ -170,7 +170,7 @@ mod tests {
             "cluster demo: size 1, version 3.5.21\nstep \"a\"\ncreate the cluster\n{lines}"
         );
         let scenario = parse(&text).expect("a scenario");
-        let FaultCounts { landed, missed, not_due } = run_attempt(&scenario, 1).landings;
+        let FaultCounts { landed, missed, not_due } = run_fuzz_scenario(&scenario, 1).landings;
         [landed, missed, not_due]
     }
 

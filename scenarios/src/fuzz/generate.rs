@@ -19,7 +19,7 @@ use super::{
     generator::ScenarioGenerator,
     side_activity::{self, SideActivity},
     swarm::FaultGenerator,
-    theme::Theme,
+    theme::ScenarioTheme,
 };
 pub use crate::compat::fuzz_generate::*;
 use crate::scenario::{
@@ -64,11 +64,11 @@ const ETCD_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 /// Generates the scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
 pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
-    let (theme, seed) = (Theme::for_seed(seed), Seed(seed).derive("fuzz"));
+    let (theme, seed) = (ScenarioTheme::for_seed(seed), Seed(seed).derive("fuzz"));
     let happens = |what, odds| seed.stream(what).random_bool(odds);
-    let surroundings = draw_kubernetes_setup(seed, theme.restores);
+    let surroundings = random_kubernetes_setup(seed, theme.restores);
     let fills = happens("data", LARGE_DATABASE_PROBABILITY) && theme.may_be_filled;
-    let cluster = draw_cluster(seed, theme, fills);
+    let cluster = random_cluster_settings(seed, theme, fills);
     let mut generator =
         ScenarioGenerator::new(seed.stream("story"), FaultGenerator::new(seed, kinds), &cluster);
     if !theme.may_upgrade {
@@ -97,7 +97,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let drills = is_about(SideActivity::Drills)
         || happens("schedule", SCHEDULED_BACKUP_PROBABILITY) && is_plain;
     if drills {
-        side_activity::schedule_drills(&mut steps, &mut seed.stream("its time"));
+        side_activity::add_scheduled_restore_tests(&mut steps, &mut seed.stream("its time"));
     }
     side_activity::maybe_add_maintenance_request(&mut steps, &mut seed.stream("upkeep"));
     let is_busy = happens("clients", HEAVY_TRAFFIC_PROBABILITY) && !drills && !theme.waits_long;
@@ -114,7 +114,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     }
 }
 
-fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
+fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, fills: bool) -> Cluster {
     let mut random = seed.stream("cluster");
     let size = *[1, 1, 3, 3, 3, 5].choose(&mut random).unwrap_or(&3);
     let is_new = random.random_bool(0.3) || theme.is_recent;
@@ -133,7 +133,7 @@ fn draw_cluster(seed: Seed, theme: &Theme, fills: bool) -> Cluster {
 /// the theme's remaining steps. There are one or two changes, or up to three if the theme has no step of its own.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
-    theme: &Theme,
+    theme: &ScenarioTheme,
     random: &mut SmallRng,
 ) -> Vec<Step> {
     let mut steps = (theme.begin)(generator);
@@ -160,7 +160,7 @@ fn generate_steps(
 
 /// Picks a random Kubernetes setup (volume topology, admission add-ons) for `seed`; usually the default. If
 /// `shares_volumes` is true, every node can mount every volume.
-pub(super) fn draw_kubernetes_setup(seed: Seed, shares_volumes: bool) -> KubernetesSetup {
+pub(super) fn random_kubernetes_setup(seed: Seed, shares_volumes: bool) -> KubernetesSetup {
     let mut random = seed.stream("surroundings");
     let volumes = match random.random_range(0..10) {
         _ if shares_volumes => VolumeTopology::Everywhere,
@@ -195,10 +195,10 @@ mod tests {
     #[test]
     fn every_seed_gives_a_fair_scenario_that_round_trips() {
         for seed in 0..500 {
-            let made = scenario(seed, &Fault::kinds());
+            let made = scenario(seed, &Fault::one_of_each_kind());
             let read = parse(&made.to_string());
             assert_eq!(read.as_ref(), Ok(&made), "seed {seed}:\n{made}");
-            assert_eq!(fairness::check(&made), Ok(()), "seed {seed}:\n{made}");
+            assert_eq!(fairness::check_passable(&made), Ok(()), "seed {seed}:\n{made}");
         }
     }
 
@@ -225,7 +225,7 @@ mod tests {
         ];
         for (index, sign) in signs.into_iter().enumerate() {
             let seeds = (1..=THEME_COUNT as u64 * 30).filter(|seed| theme_index(*seed) == index);
-            let made = seeds.map(|seed| scenario(seed, &Fault::kinds()).to_string());
+            let made = seeds.map(|seed| scenario(seed, &Fault::one_of_each_kind()).to_string());
             let count = made.filter(|text| sign.split('|').any(|it| text.contains(it))).count();
             // A few scenarios skip their restore because a node was removed permanently.
             assert!(count >= 25, "{sign}: {count} of 30");
@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_restart_request_is_followed_by_a_wait() {
-        let made = (1..2_000).map(|seed| scenario(seed, &Fault::kinds()).to_string());
+        let made = (1..2_000).map(|seed| scenario(seed, &Fault::one_of_each_kind()).to_string());
         let asked: Vec<String> = made.filter(|it| it.contains("a rolling restart")).collect();
         assert!(asked.len() > 20);
         for text in asked {
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn no_fault_is_cancelled_before_it_fires() {
         for seed in 0..500 {
-            let made = scenario(seed, &Fault::kinds());
+            let made = scenario(seed, &Fault::one_of_each_kind());
             assert!(made.steps.iter().all(all_faults_fire_before_heal), "seed {seed}:\n{made}");
         }
     }

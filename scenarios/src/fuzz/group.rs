@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{cause::Cause, failure::FuzzFailure};
+use super::{cause::FailureCause, failure::FuzzFailure};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct FailureGroup<'a> {
-    pub cause: &'a Cause,
+    pub cause: &'a FailureCause,
     /// The failing seeds, in ascending order.
     pub seeds: Vec<u64>,
     /// The failure that represents the group in reports. Only this one is shrunk.
@@ -17,8 +17,8 @@ pub(crate) struct FailureGroup<'a> {
 
 /// A known bug: the failure cause of a scenario file marked `known to fail`, and the fuzzing seeds that also hit it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct KnownCause {
-    pub cause: Cause,
+pub struct KnownFailureCause {
+    pub cause: FailureCause,
     pub file: String,
     /// The text of the scenario's `known to fail` line.
     pub note: String,
@@ -26,7 +26,7 @@ pub struct KnownCause {
     pub seeds: Vec<u64>,
 }
 
-impl KnownCause {
+impl KnownFailureCause {
     pub(crate) fn add_seed(&mut self, seed: u64) {
         self.seeds.insert(self.seeds.partition_point(|other| *other < seed), seed);
     }
@@ -34,7 +34,7 @@ impl KnownCause {
 
 /// Groups failures by cause. The result does not depend on the order of `failures`.
 pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> {
-    let mut groups: BTreeMap<&Cause, FailureGroup<'_>> = BTreeMap::new();
+    let mut groups: BTreeMap<&FailureCause, FailureGroup<'_>> = BTreeMap::new();
     for found in failures {
         let cause = &found.attempt.cause;
         let group =
@@ -60,8 +60,10 @@ mod tests {
     #[test]
     fn each_cause_has_one_group_with_its_seeds_and_its_shortest_scenario() {
         let failures = [(9, "a", 30), (2, "b", 50), (7, "a", 10), (4, "a", 20)];
-        let failures = failures
-            .map(|(seed, what, lines)| FuzzFailure { lines, ..FuzzFailure::sample(seed, what) });
+        let failures = failures.map(|(seed, what, lines)| FuzzFailure {
+            lines,
+            ..FuzzFailure::example_for_tests(seed, what)
+        });
         let groups = group_by_cause(&failures);
         let groups: Vec<_> =
             groups.iter().map(|it| (&it.seeds[..], it.example.attempt.seed)).collect();

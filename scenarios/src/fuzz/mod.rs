@@ -39,20 +39,20 @@ use std::{
 };
 
 use chaos::{mutants::PlantedBug, world::CallCounts};
-use fault_counts::{FaultCounts, FaultLog};
+use fault_counts::{FaultCounts, FaultInjectionTracker};
 use serde::{Deserialize, Serialize};
-use simulator::kubernetes::api::ChurnCount;
+use simulator::kubernetes::api::CreateDeleteCounts;
 
 pub use self::campaign_id::{BUILD_VERSION, Shard};
 use self::{
-    cause::{Cause, FailureContext},
-    coverage::Coverage,
+    cause::{FailureCause, FailureContext},
+    coverage::PlannerCoverage,
 };
 pub use crate::compat::fuzz::*;
 use crate::{
     report::{
         Verdict, explain_failure,
-        run::{EventSink, RunEvent, RunOutcome, RunRequest, RunResult},
+        run::{EventSink, RunEvent, RunOutcome, RunOutcomeWithTrace, RunRequest},
     },
     scenario::Scenario,
     worlds::sim,
@@ -60,9 +60,9 @@ use crate::{
 
 /// The result of running one scenario with one seed in the simulator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attempt {
+pub struct FuzzRunResult {
     pub seed: u64,
-    pub symptom: Symptom,
+    pub symptom: FailureSymptom,
     /// The failure message, if the run did not pass.
     pub reason: Option<String>,
     /// Details of the failure: the violated invariant and the cluster's status messages.
@@ -75,22 +75,22 @@ pub struct Attempt {
     pub world_ms: u64,
     /// How often each object was created and deleted.
     #[serde(skip)]
-    pub object_counts: BTreeMap<String, ChurnCount>,
+    pub object_counts: BTreeMap<String, CreateDeleteCounts>,
     /// Whether the run hung or killed its worker process instead of finishing.
     pub lost: bool,
     /// The position in the scenario of the first invariant violation.
     pub broken: Option<truncate::ScenarioPosition>,
     /// A classification of the failure, if the run failed. Fuzzing reports group failures with the same cause.
-    pub cause: Cause,
-    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
-    pub coverage: Coverage,
+    pub cause: FailureCause,
+    #[serde(default, skip_serializing_if = "PlannerCoverage::is_empty")]
+    pub coverage: PlannerCoverage,
     /// How many of the scenario's faults were injected, were missed, or were not yet due.
     pub landings: FaultCounts,
 }
 
 /// A normalized description of a failure. Shrinking treats failures with equal symptoms as the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Symptom {
+pub struct FailureSymptom {
     pub verdict: String,
     /// The violated invariant or the unmet expectation, with numbers removed.
     pub what: String,
@@ -98,15 +98,15 @@ pub struct Symptom {
 
 const PANIC_PREFIX: &str = "panic: ";
 
-impl Attempt {
+impl FuzzRunResult {
     fn from_outcome(seed: u64, outcome: &RunOutcome, writes: u64) -> Self {
         let broken = outcome.violations.first().map(|it| it.invariant.to_owned());
         let reason = outcome.reason.clone();
         let detail = outcome.unmet.as_deref().or(reason.as_deref()).unwrap_or_default();
-        let what = broken.unwrap_or_else(|| normalize_reason(detail));
+        let what = broken.unwrap_or_else(|| mask_numbers_in_reason(detail));
         Self {
             seed,
-            symptom: Symptom { verdict: outcome.verdict.to_string(), what },
+            symptom: FailureSymptom { verdict: outcome.verdict.to_string(), what },
             reason,
             explanation: explain_failure(&outcome.violations, &outcome.said),
             situations: outcome.situations.clone(),
@@ -130,17 +130,17 @@ impl Attempt {
 
 /// Runs a scenario in the simulator, stopping at the first invariant violation.
 #[must_use]
-pub fn run_attempt(scenario: &Scenario, seed: u64) -> Attempt {
+pub fn run_fuzz_scenario(scenario: &Scenario, seed: u64) -> FuzzRunResult {
     run_with_planted_bug(scenario, seed, None)
 }
 
-/// Like [`run_attempt`], with an optional bug planted in the operator.
+/// Like [`run_fuzz_scenario`], with an optional bug planted in the operator.
 #[must_use]
 pub fn run_with_planted_bug(
     scenario: &Scenario,
     seed: u64,
     planted: Option<&'static PlantedBug>,
-) -> Attempt {
+) -> FuzzRunResult {
     run_with_listener(scenario, seed, planted, &mut drop).0
 }
 
@@ -151,20 +151,21 @@ pub fn run_with_listener(
     seed: u64,
     planted: Option<&'static PlantedBug>,
     on_event: EventSink<'_>,
-) -> (Attempt, RunResult) {
+) -> (FuzzRunResult, RunOutcomeWithTrace) {
     let request =
         RunRequest { planted, ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
     let mut context = FailureContext::for_cluster(&scenario.cluster.name);
-    let (mut coverage, mut faults) = (Coverage::default(), FaultLog::new(scenario));
+    let (mut coverage, mut faults) =
+        (PlannerCoverage::default(), FaultInjectionTracker::new(scenario));
     let mut record = |event| {
-        context.record(&event);
-        faults.record(&event);
+        context.record_run_event(&event);
+        faults.record_run_event(&event);
         if let RunEvent::Looked(snapshot) = &event {
             snapshot.plans.new.iter().for_each(|plan| coverage.record_plan(plan));
         }
         if let RunEvent::Ended(step) = &event {
-            writes += step.calls.as_ref().map_or(0, CallCounts::writes);
+            writes += step.calls.as_ref().map_or(0, CallCounts::total_write_count);
             steps.push(step.began);
         }
         on_event(event);
@@ -172,17 +173,17 @@ pub fn run_with_listener(
     let ran = catch_unwind(AssertUnwindSafe(|| sim::run(&request, &mut record)));
     let ran = match ran {
         Ok(Ok(ran)) => ran,
-        Ok(Err(cannot)) => RunResult::crashed(cannot.to_string(), Duration::ZERO),
-        Err(panic) => RunResult::crashed(panic_message(&*panic), Duration::ZERO),
+        Ok(Err(cannot)) => RunOutcomeWithTrace::from_crash(cannot.to_string(), Duration::ZERO),
+        Err(panic) => RunOutcomeWithTrace::from_crash(panic_message(&*panic), Duration::ZERO),
     };
     let outcome = &ran.outcome;
     let violation = outcome.violations.first();
-    let attempt = Attempt {
+    let attempt = FuzzRunResult {
         broken: violation.and_then(|it| truncate::ScenarioPosition::from_run_time(it.at, &steps)),
-        cause: Cause::from_outcome(outcome, &context),
+        cause: FailureCause::from_outcome(outcome, &context),
         coverage,
         landings: faults.count_faults(&outcome.situations),
-        ..Attempt::from_outcome(seed, outcome, writes)
+        ..FuzzRunResult::from_outcome(seed, outcome, writes)
     };
     (attempt, ran)
 }
@@ -196,7 +197,7 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 }
 
 /// Normalizes a failure message by masking numbers and IDs, which differ between runs of the same failure.
-fn normalize_reason(text: &str) -> String {
+fn mask_numbers_in_reason(text: &str) -> String {
     let text = text.strip_prefix(PANIC_PREFIX).unwrap_or(text);
     let words = text
         .split_whitespace()
@@ -216,9 +217,12 @@ mod tests {
         ] {
             let reason = format!("`{line}` did not come true: {missing}");
             let mut outcome =
-                crate::report::run::RunResult::crashed(reason, Duration::ZERO).outcome;
+                crate::report::run::RunOutcomeWithTrace::from_crash(reason, Duration::ZERO).outcome;
             (outcome.verdict, outcome.unmet) = (Verdict::Liveness, Some(missing.to_owned()));
-            assert_eq!(Attempt::from_outcome(1, &outcome, 0).symptom.what, "# does not answer");
+            assert_eq!(
+                FuzzRunResult::from_outcome(1, &outcome, 0).symptom.what,
+                "# does not answer"
+            );
         }
     }
 }

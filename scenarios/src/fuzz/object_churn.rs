@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use simulator::kubernetes::api::ChurnCount;
+use simulator::kubernetes::api::CreateDeleteCounts;
 
 /// The resource kinds that are compared. Endpoints and Leases are excluded, because faults alone change their counts.
-const COMPARED_KINDS: [&str; 6] = [
+const COMPARED_RESOURCE_KINDS: [&str; 6] = [
     "configmaps",
     "persistentvolumeclaims",
     "poddisruptionbudgets.policy",
@@ -17,7 +17,7 @@ const COMPARED_KINDS: [&str; 6] = [
     "statefulsets.apps",
 ];
 
-type ChurnCounts = BTreeMap<String, ChurnCount>;
+type ChurnCounts = BTreeMap<String, CreateDeleteCounts>;
 
 /// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.
 ///
@@ -25,10 +25,10 @@ type ChurnCounts = BTreeMap<String, ChurnCount>;
 /// happened to a different object, for example because another member was the leader.
 #[must_use]
 pub fn churn_above_baseline(
-    baseline: &BTreeMap<String, ChurnCount>,
-    now: &BTreeMap<String, ChurnCount>,
+    baseline: &BTreeMap<String, CreateDeleteCounts>,
+    now: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, now) = (normalize_counts(baseline), normalize_counts(now));
+    let (baseline, now) = (comparable_counts(baseline), comparable_counts(now));
     let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&now));
     let mut more = Vec::new();
     for (object, churn) in now {
@@ -49,10 +49,10 @@ pub fn churn_above_baseline(
     more
 }
 
-fn normalize_counts(churn: &ChurnCounts) -> ChurnCounts {
+fn comparable_counts(churn: &ChurnCounts) -> ChurnCounts {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
-        let counts = COMPARED_KINDS.contains(&kind);
+        let counts = COMPARED_RESOURCE_KINDS.contains(&kind);
         counts.then(|| format!("{kind} {}", mask_ids(name)))
     })
 }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     fn counts_from(of: &[(&str, u64, u64)]) -> ChurnCounts {
-        let counts = |created, deleted| ChurnCount { created, deleted };
+        let counts = |created, deleted| CreateDeleteCounts { created, deleted };
         of.iter()
             .map(|&(name, created, deleted)| (name.to_owned(), counts(created, deleted)))
             .collect()

@@ -10,7 +10,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{failure::FuzzFailure, group::KnownCause, stats::CampaignStats};
+use super::{failure::FuzzFailure, group::KnownFailureCause, stats::CampaignStats};
 use crate::{
     fuzz::{BUILD_VERSION, Shard},
     report::{Report, Verdict},
@@ -31,7 +31,7 @@ pub(crate) struct ShardResult {
     pub found: Vec<FuzzFailure>,
     /// The text of the example scenario for each failure group, by seed.
     pub examples: BTreeMap<u64, String>,
-    pub known: Vec<KnownCause>,
+    pub known: Vec<KnownFailureCause>,
     /// The results of the scenario files that `scenarios ci` ran before fuzzing; `None` for `scenarios fuzz`.
     pub suite: Option<SuiteResult>,
 }
@@ -74,7 +74,7 @@ impl SuiteResult {
             seed: report.subject.seed,
             verdict: report.verdict,
             reason: report.reason.clone().unwrap_or_default(),
-            explanation: report.explanation(),
+            explanation: report.failure_explanation(),
             reproduce: report.subject.reproduce.clone(),
         });
         let known = reports.iter().filter(|report| report.known.is_some()).count();
@@ -113,13 +113,13 @@ pub(crate) fn is_result_file(path: &Path) -> bool {
 /// Identifies this build: by its commit if `BUILD_COMMIT` was set, and otherwise by its executable.
 pub(crate) fn build_id() -> io::Result<String> {
     /// The number of leading bytes of the executable that are hashed. They contain the linker's unique build ID.
-    const HASHED_PREFIX_BYTES: u64 = 16 * 1024;
+    const EXECUTABLE_BYTES_TO_HASH: u64 = 16 * 1024;
     if option_env!("BUILD_COMMIT").is_some_and(|commit| !commit.is_empty()) {
         return Ok(BUILD_VERSION.clone());
     }
     let executable = File::open(std::env::current_exe()?)?;
     let (length, mut head) = (executable.metadata()?.len(), Vec::new());
-    executable.take(HASHED_PREFIX_BYTES).read_to_end(&mut head)?;
+    executable.take(EXECUTABLE_BYTES_TO_HASH).read_to_end(&mut head)?;
     let mut hasher = DefaultHasher::new();
     (length, head).hash(&mut hasher);
     Ok(format!("{} (executable {:016x})", *BUILD_VERSION, hasher.finish()))

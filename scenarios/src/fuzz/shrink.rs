@@ -59,8 +59,8 @@ impl Shrinker<'_> {
             return false;
         }
         let makes_sense = parse(&candidate.to_string()).is_ok_and(|read| read == candidate);
-        let is_fair = fairness::check(&candidate).is_ok()
-            && fairness::preserves_preconditions(&self.best, &candidate);
+        let is_fair = fairness::check_passable(&candidate).is_ok()
+            && fairness::keeps_actions_for_expectations(&self.best, &candidate);
         if !makes_sense || !is_fair {
             return false;
         }
@@ -162,7 +162,7 @@ fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
     };
     (scenario.cluster.size, scenario.cluster.version) = (count, state.version);
     let instructions =
-        vec![CREATE.once(), Instruction::Expect(Expectation::Members { count, within })];
+        vec![CREATE.to_instruction(), Instruction::Expect(Expectation::Members { count, within })];
     scenario.steps.splice(..step, [Step { title: "create".to_owned(), instructions }]);
     let mut state = initial_state(scenario);
     remove_where(scenario, |it| state.apply_instruction(it).is_err());
@@ -224,12 +224,13 @@ fn simpler_faults(scheduled: ScheduledFault) -> Vec<ScheduledFault> {
     let after = |delay| ScheduledFault { trigger: FaultTrigger::In(delay), fault };
     let mut simpler: Vec<_> = delays.into_iter().map(after).collect();
     for span in fault.duration().map(shorter_spans).into_iter().flatten() {
-        let fault = fault.lasting(span);
+        let fault = fault.with_duration(span);
         simpler.push(ScheduledFault { trigger, fault });
     }
     if let Some((nth, call)) = fault.trigger_call() {
         let earlier = [1, nth / 2, nth - 1].into_iter().filter(|nth| *nth > 0);
-        let earlier = earlier.map(|nth| ScheduledFault { trigger, fault: fault.at(nth, call) });
+        let earlier = earlier
+            .map(|nth| ScheduledFault { trigger, fault: fault.with_trigger_call(nth, call) });
         simpler.extend(earlier);
     }
     simpler
@@ -260,7 +261,7 @@ mod tests {
     /// A fake failure predicate: the scenario fails if it partitions the leader.
     fn partitions_leader(scenario: &Scenario) -> bool {
         let hit = |it: &ScheduledFault| {
-            it.fault.kind() == "cut off" && it.fault.target() == Some(FaultTarget::Leader)
+            it.fault.kind_name() == "cut off" && it.fault.target() == Some(FaultTarget::Leader)
         };
         scheduled_faults(scenario).iter().any(hit)
     }
@@ -269,7 +270,7 @@ mod tests {
     fn only_the_triggering_fault_remains() {
         let mut shrunk_any = false;
         for seed in 0..300 {
-            let made = generate::scenario(seed, &Fault::kinds());
+            let made = generate::scenario(seed, &Fault::one_of_each_kind());
             if !partitions_leader(&made) {
                 continue;
             }
@@ -324,7 +325,7 @@ mod tests {
 
     #[test]
     fn shrinking_respects_the_budget() {
-        let made = generate::scenario(1, &Fault::kinds());
+        let made = generate::scenario(1, &Fault::one_of_each_kind());
         assert_eq!(shrink(&made, 7, &mut |_| false).tried, 7);
     }
 }

@@ -20,7 +20,7 @@ use crate::scenario::{
         maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESTART_ALL, RESUME},
         manual_changes::CREATE_USER_SERVICE,
     },
-    slot::Value,
+    slot::SlotValue,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,13 +74,13 @@ pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRn
     let Some(before) = last_wait_index(step, healed) else { return };
     let at = random.random_range(0..=before);
     if !random.random_bool(CERT_MANAGER_PROBABILITY) {
-        return step.instructions.insert(at, mode.once());
+        return step.instructions.insert(at, mode.to_instruction());
     }
     if random.random_bool(0.5) {
         let later = random.random_range(at..=before);
-        step.instructions.insert(later, REPLACE_ISSUER_CA.once());
+        step.instructions.insert(later, REPLACE_ISSUER_CA.to_instruction());
     }
-    step.instructions.insert(at, USE_ISSUER.once());
+    step.instructions.insert(at, USE_ISSUER.to_instruction());
     // Members restart whenever cert-manager issues a certificate or clients pick up its CA, so the cluster is not
     // stable.
     let lasts = |it: &Instruction| matches!(it, Instruction::Expect(Expectation::Stays { .. }));
@@ -106,26 +106,26 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
         return;
     };
     let at = random.random_range(0..=last_wait_index(step, healed).unwrap_or(0));
-    step.instructions.splice(healed..healed, last.map(|it| it.once()));
-    step.instructions.insert(at, first.once());
+    step.instructions.splice(healed..healed, last.map(|it| it.to_instruction()));
+    step.instructions.insert(at, first.to_instruction());
 }
 
 /// Adds to a random step a ResourceQuota or LimitRange that blocks new PVCs or pods until the step's faults are healed.
 /// This tests that the operator does not take down a working member that it cannot replace.
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
-    let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.once());
+    let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.to_instruction());
     let Some((step, healed)) = pick_step_with_faults(steps, random, fits) else { return };
     let kind = if random.random_bool(0.5) { ResourceQuota } else { LimitRange };
-    let rule = [Value::Kind(kind), Value::Text("of-the-house".to_owned())];
+    let rule = [SlotValue::Kind(kind), SlotValue::Text("of-the-house".to_owned())];
     let at = random.random_range(0..=healed);
-    step.instructions.insert(healed, DELETE_USER_OBJECT.with(rule.clone()));
-    step.instructions.insert(at, CREATE_USER_OBJECT.with(rule));
+    step.instructions.insert(healed, DELETE_USER_OBJECT.with_args(rule.clone()));
+    step.instructions.insert(at, CREATE_USER_OBJECT.with_args(rule));
 }
 
 /// Schedules backups during a step's faults and expects two restore drills to pass afterwards. Also adds a user's
 /// Service with its own label selector, which must not route clients to the drill cluster.
-pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
+pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut SmallRng) {
     let [Some(every), Some(stored), Some(within)] =
         [120_000, 10_000, DRILL_TIMEOUT_MS].map(Span::from_millis)
     else {
@@ -134,9 +134,12 @@ pub(super) fn schedule_drills(steps: &mut [Step], random: &mut SmallRng) {
     // Other steps delete the cluster or depend on a specific backup.
     let fits = |step: &Step| is_random_change_step(step) && expects_running_members(step);
     let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
-    let mut before = vec![CREATE_USER_SERVICE.once(), SCHEDULE_BACKUPS.with([Value::Span(every)])];
+    let mut before = vec![
+        CREATE_USER_SERVICE.to_instruction(),
+        SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]),
+    ];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
-        before.push(ENABLE_CONTINUOUS_BACKUP.with([Value::Span(stored)]));
+        before.push(ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(stored)]));
     }
     step.instructions.splice(0..0, before);
     // The second drill checks that the first one cleaned up, and runs with an older backup in the store.
@@ -170,21 +173,21 @@ pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
         return;
     };
     let expect = |admitted| Instruction::Expect(Expectation::Tenant { admitted, within });
-    let after = [expect(true), DELETE_ETCD_USER.once(), expect(false)];
+    let after = [expect(true), DELETE_ETCD_USER.to_instruction(), expect(false)];
     step.instructions.splice(healed + 1..=healed, after);
     let at = random.random_range(0..=healed);
-    step.instructions.insert(at, CREATE_ETCD_USER.once());
+    step.instructions.insert(at, CREATE_ETCD_USER.to_instruction());
 }
 
 /// Adds a second EtcdCluster that exists from the first step and is scaled up while the main cluster has faults.
 pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     let [create, _, .., _] = steps else { return };
     expect_second_cluster(create, 1);
-    create.instructions.insert(0, CREATE_SECOND_CLUSTER.with([Value::Number(1)]));
+    create.instructions.insert(0, CREATE_SECOND_CLUSTER.with_args([SlotValue::Number(1)]));
     let Some((change, _)) = pick_step_with_faults(steps, random, |_| true) else { return };
     let Some(healed) = expect_second_cluster(change, 2) else { return };
     let at = random.random_range(0..=healed);
-    change.instructions.insert(at, SCALE_SECOND_CLUSTER.with([Value::Number(2)]));
+    change.instructions.insert(at, SCALE_SECOND_CLUSTER.with_args([SlotValue::Number(2)]));
 }
 
 /// Inserts an expectation that the second cluster has `count` members, right after the step's `heal everything`. Later

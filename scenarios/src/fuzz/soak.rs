@@ -51,7 +51,7 @@ impl EpisodeGenerator for GeneratedEpisodes {
                 && generator.can_fill_database()
             {
                 let mut full = generator.full_database_step();
-                full.instructions.push(DELETE_FILLER_DATA.once());
+                full.instructions.push(DELETE_FILLER_DATA.to_instruction());
                 full
             } else if back.random_bool(RESTORE_PROBABILITY) && generator.can_restore_in_place() {
                 generator.point_in_time_recovery_step()

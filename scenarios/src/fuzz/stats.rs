@@ -8,8 +8,8 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attempt,
-    coverage::{Coverage, add_counts},
+    FuzzRunResult,
+    coverage::{PlannerCoverage, add_counts},
     fault_counts::FaultCounts,
 };
 
@@ -24,7 +24,7 @@ pub struct CampaignStats {
     pub known: u64,
     /// The CPU time of the workers for all runs.
     pub cpu_ms: u64,
-    pub coverage: Coverage,
+    pub coverage: PlannerCoverage,
     pub landings: FaultCounts,
     /// The total simulated time of all runs, in milliseconds.
     pub world_ms: u64,
@@ -36,11 +36,11 @@ pub struct CampaignStats {
 
 impl CampaignStats {
     #[must_use]
-    pub fn with_targets(targets: BTreeSet<String>) -> Self {
+    pub fn with_coverage_targets(targets: BTreeSet<String>) -> Self {
         Self { targets, ..Self::default() }
     }
 
-    pub fn add(&mut self, attempt: &Attempt) {
+    pub fn add_run(&mut self, attempt: &FuzzRunResult) {
         self.runs += 1;
         self.failed += u64::from(!attempt.passed());
         self.world_ms += attempt.world_ms;
@@ -60,20 +60,20 @@ impl CampaignStats {
         self.landings += shard.landings;
     }
 
-    pub(crate) fn new_failures(&self) -> u64 {
+    pub(crate) fn unexpected_failure_count(&self) -> u64 {
         self.failed.saturating_sub(self.known)
     }
 
     /// Returns the combinations of fault and cluster state (or operator call) tested fewer than `times` times.
     #[must_use]
-    pub fn missing_targets(&self, times: u64) -> Vec<&str> {
+    pub fn undercovered_targets(&self, times: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
         let missing = self.targets.iter().filter(|it| met(it) < times);
         missing.map(String::as_str).collect()
     }
 
     #[must_use]
-    pub fn target_count(&self) -> usize {
+    pub fn coverage_target_count(&self) -> usize {
         self.targets.len()
     }
 
@@ -106,14 +106,14 @@ impl CampaignStats {
             wall.mul_f64(left as f64 / self.runs.max(1) as f64)
         });
         let left = for_all.into_iter().chain(time.map(|time| time.saturating_sub(wall))).min();
-        let reached = self.target_count() - self.missing_targets(1).len();
+        let reached = self.coverage_target_count() - self.undercovered_targets(1).len();
         format!(
             "{}{} runs, {} failed, {reached} of {} situations, {:.0} runs per core and minute, \
              {} to go",
             self.runs,
             total.map_or(String::new(), |total| format!(" of {total}")),
-            self.new_failures(),
-            self.target_count(),
+            self.unexpected_failure_count(),
+            self.coverage_target_count(),
             self.runs_per_cpu_minute(wall, jobs),
             format_duration(left.unwrap_or_default().as_secs()),
         )
@@ -131,27 +131,28 @@ fn format_duration(seconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::Symptom;
+    use crate::fuzz::FailureSymptom;
 
-    fn attempt_with(verdict: &str, situations: &[(&str, u64)]) -> Attempt {
+    fn attempt_with(verdict: &str, situations: &[(&str, u64)]) -> FuzzRunResult {
         let met = situations.iter().map(|(it, count)| ((*it).to_owned(), *count));
-        Attempt {
+        FuzzRunResult {
             seed: 1,
-            symptom: Symptom { verdict: verdict.to_owned(), what: String::new() },
+            symptom: FailureSymptom { verdict: verdict.to_owned(), what: String::new() },
             situations: met.collect(),
             world_ms: 43_200_000,
-            ..Attempt::default()
+            ..FuzzRunResult::default()
         }
     }
 
     #[test]
     fn targets_reached_too_rarely_are_missing() {
-        let mut tally = CampaignStats::with_targets(["a", "b", "c"].map(str::to_owned).into());
-        tally.add(&attempt_with("pass", &[("a", 3), ("b", 1), ("other", 1)]));
-        assert_eq!(tally.missing_targets(1), ["c"]);
-        assert_eq!(tally.missing_targets(2), ["b", "c"]);
-        tally.add(&attempt_with("safety", &[("b", 1), ("c", 2)]));
-        assert_eq!(tally.missing_targets(2), Vec::<&str>::new());
+        let mut tally =
+            CampaignStats::with_coverage_targets(["a", "b", "c"].map(str::to_owned).into());
+        tally.add_run(&attempt_with("pass", &[("a", 3), ("b", 1), ("other", 1)]));
+        assert_eq!(tally.undercovered_targets(1), ["c"]);
+        assert_eq!(tally.undercovered_targets(2), ["b", "c"]);
+        tally.add_run(&attempt_with("safety", &[("b", 1), ("c", 2)]));
+        assert_eq!(tally.undercovered_targets(2), Vec::<&str>::new());
         assert_eq!((tally.runs, tally.failed), (2, 1));
         assert!((tally.simulated_days() - 1.0).abs() < 1e-9);
     }
@@ -167,8 +168,8 @@ mod tests {
 
     #[test]
     fn progress_shows_rate_per_core_and_remaining_time() {
-        let mut tally = CampaignStats::with_targets(["a", "b"].map(str::to_owned).into());
-        (0..30).for_each(|_| tally.add(&attempt_with("pass", &[("a", 1)])));
+        let mut tally = CampaignStats::with_coverage_targets(["a", "b"].map(str::to_owned).into());
+        (0..30).for_each(|_| tally.add_run(&attempt_with("pass", &[("a", 1)])));
         let minute = Duration::from_secs(60);
         let line = tally.progress_line(Some(120), None, minute, 2);
         let expected =

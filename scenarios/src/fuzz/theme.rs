@@ -10,7 +10,7 @@ use super::{generator::ScenarioGenerator, side_activity::SideActivity};
 use crate::scenario::{Step, VolumeRetention};
 
 /// The operator feature that a generated scenario focuses on: the steps that test it and the cluster it needs.
-pub(super) struct Theme {
+pub(super) struct ScenarioTheme {
     /// Generates the steps that precede the random changes.
     pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
     /// Generates the step that follows the random changes, or `None` if the cluster's state does not allow that step.
@@ -43,7 +43,7 @@ pub(super) struct Theme {
     pub waits_long: bool,
 }
 
-const DEFAULT_THEME: Theme = Theme {
+const DEFAULT_THEME: ScenarioTheme = ScenarioTheme {
     begin: |generator| vec![generator.creation_step()],
     middle: |_| None,
     end: |generator| vec![generator.final_step()],
@@ -62,39 +62,41 @@ const DEFAULT_THEME: Theme = Theme {
     waits_long: false,
 };
 
-const BASE_RESTORE_THEME: Theme = Theme { restores: true, may_be_filled: false, ..DEFAULT_THEME };
-const BASE_TLS_THEME: Theme = Theme { tls: Some(true), may_switch_tls: false, ..DEFAULT_THEME };
-const BASE_PLAINTEXT_THEME: Theme =
-    Theme { tls: Some(false), may_switch_tls: false, ..DEFAULT_THEME };
+const BASE_RESTORE_THEME: ScenarioTheme =
+    ScenarioTheme { restores: true, may_be_filled: false, ..DEFAULT_THEME };
+const BASE_TLS_THEME: ScenarioTheme =
+    ScenarioTheme { tls: Some(true), may_switch_tls: false, ..DEFAULT_THEME };
+const BASE_PLAINTEXT_THEME: ScenarioTheme =
+    ScenarioTheme { tls: Some(false), may_switch_tls: false, ..DEFAULT_THEME };
 
 /// The number of themes. A round of this many consecutive seeds uses each theme once.
 pub(super) const THEME_COUNT: usize = 16;
 
-static THEMES: [Theme; THEME_COUNT] = [
+static THEMES: [ScenarioTheme; THEME_COUNT] = [
     // In-place restore from a backup.
-    Theme {
-        middle: |generator| generator.can_restore().then(|| generator.in_place_restore_step()),
+    ScenarioTheme {
+        middle: |generator| generator.can_test_restore().then(|| generator.in_place_restore_step()),
         ..BASE_RESTORE_THEME
     },
     // Point-in-time recovery to a target between two backups.
-    Theme {
+    ScenarioTheme {
         middle: |generator| {
-            generator.can_restore().then(|| generator.point_in_time_recovery_step())
+            generator.can_test_restore().then(|| generator.point_in_time_recovery_step())
         },
         waits_long: true,
         ..BASE_RESTORE_THEME
     },
     // Restore to a revision that occurred twice, before and after a quorum recovery.
-    Theme {
+    ScenarioTheme {
         end: ScenarioGenerator::restore_after_quorum_loss_steps,
         fewest_members: 3,
         loses_quorum: true,
         ..BASE_RESTORE_THEME
     },
     // Back up, delete, and recreate from the backup, with the original etcd version.
-    Theme {
+    ScenarioTheme {
         end: |generator| {
-            let lost = generator.can_restore().then(|| generator.delete_and_restore_step());
+            let lost = generator.can_test_restore().then(|| generator.delete_and_restore_step());
             lost.into_iter().chain([generator.final_step()]).collect()
         },
         fewest_members: 3,
@@ -102,13 +104,13 @@ static THEMES: [Theme; THEME_COUNT] = [
         ..BASE_RESTORE_THEME
     },
     // Delete and recreate while the old PVCs are retained.
-    Theme {
+    ScenarioTheme {
         end: |generator| vec![generator.recreate_with_volumes_step()],
         volumes: VolumeRetention::Kept,
         ..BASE_PLAINTEXT_THEME
     },
     // The database reaches its quota.
-    Theme {
+    ScenarioTheme {
         begin: |generator| {
             generator.fills_up = true;
             vec![generator.creation_step()]
@@ -120,7 +122,7 @@ static THEMES: [Theme; THEME_COUNT] = [
         ..DEFAULT_THEME
     },
     // An edit waits for the PodDisruptionBudget. With three members, each has its own node.
-    Theme {
+    ScenarioTheme {
         begin: |generator| {
             let create = generator.creation_step();
             [create].into_iter().chain(generator.blocked_eviction_step()).collect()
@@ -129,7 +131,7 @@ static THEMES: [Theme; THEME_COUNT] = [
         ..DEFAULT_THEME
     },
     // Join an external etcd cluster.
-    Theme {
+    ScenarioTheme {
         begin: |generator| vec![generator.join_external_cluster_step()],
         fewest_members: 0,
         may_switch_tls: true,
@@ -137,38 +139,42 @@ static THEMES: [Theme; THEME_COUNT] = [
         ..BASE_PLAINTEXT_THEME
     },
     // Migrate to external members, which run the original etcd version, and back.
-    Theme {
+    ScenarioTheme {
         middle: |generator| Some(generator.migrate_out_and_back_step()),
         may_upgrade: false,
         may_be_filled: false,
         ..BASE_PLAINTEXT_THEME
     },
     // Change the client TLS mode.
-    Theme { aside: Some(SideActivity::SwitchOfTls), fewest_members: 0, ..DEFAULT_THEME },
+    ScenarioTheme { aside: Some(SideActivity::SwitchOfTls), fewest_members: 0, ..DEFAULT_THEME },
     // Rotate the CA.
-    Theme {
+    ScenarioTheme {
         end: |generator| vec![generator.ca_rotation_step(), generator.final_step()],
         fewest_members: 3,
         waits_long: true,
         ..BASE_TLS_THEME
     },
     // An EtcdUser gives an application its own client certificate.
-    Theme { aside: Some(SideActivity::Tenant), quota_follows: Some(false), ..BASE_TLS_THEME },
+    ScenarioTheme {
+        aside: Some(SideActivity::Tenant),
+        quota_follows: Some(false),
+        ..BASE_TLS_THEME
+    },
     // Scheduled backups and restore drills, with a user's Service that selects pods by a custom label.
-    Theme { aside: Some(SideActivity::Drills), waits_long: true, ..DEFAULT_THEME },
+    ScenarioTheme { aside: Some(SideActivity::Drills), waits_long: true, ..DEFAULT_THEME },
     // Pause the cluster for longer than in-flight work may take.
-    Theme {
+    ScenarioTheme {
         middle: |generator| Some(generator.paused_cluster_step()),
         fewest_members: 0,
         ..DEFAULT_THEME
     },
     // Hold restarts for approval for longer than in-flight work may take.
-    Theme { middle: |generator| Some(generator.restart_approval_step()), ..DEFAULT_THEME },
+    ScenarioTheme { middle: |generator| Some(generator.restart_approval_step()), ..DEFAULT_THEME },
     // The user deletes all PVCs while their pods run.
-    Theme { middle: |generator| Some(generator.user_error_step(true)), ..DEFAULT_THEME },
+    ScenarioTheme { middle: |generator| Some(generator.user_error_step(true)), ..DEFAULT_THEME },
 ];
 
-impl Theme {
+impl ScenarioTheme {
     pub(super) fn for_seed(seed: u64) -> &'static Self {
         &THEMES[theme_index(seed)]
     }

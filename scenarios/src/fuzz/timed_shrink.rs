@@ -4,13 +4,13 @@
 
 use std::{io, time::Duration};
 
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{
-    Attempt,
+    FuzzRunResult,
     shrink::shrink,
     truncate::truncated_scenarios,
-    worker::{Task, TaskResult, Worker},
+    worker::{TaskResult, Worker, WorkerTask},
 };
 use crate::{scenario::Scenario, stop_signal};
 
@@ -42,13 +42,14 @@ pub struct SmallestFailure {
 /// Fails if a worker process cannot be spawned.
 pub fn shrink_with_limits(
     scenario: &Scenario,
-    failed: &Attempt,
+    failed: &FuzzRunResult,
     limits: &ShrinkLimits,
     arguments: &[String],
     on_progress: &mut dyn FnMut(u32, &Scenario),
 ) -> io::Result<SmallestFailure> {
-    let until = wall_time() + limits.time;
-    let is_over = || wall_time() >= until || stop_signal::received().is_some();
+    let until = real_monotonic_time() + limits.time;
+    let is_over =
+        || real_monotonic_time() >= until || stop_signal::received_stop_signal().is_some();
     let (mut worker, mut spawn_error) = (None, None);
     let (mut answer, mut tried, mut smallest) = (None, 0, scenario.clone());
     let mut fails = |candidate: &Scenario| {
@@ -66,7 +67,7 @@ pub fn shrink_with_limits(
         tried += 1;
         on_progress(tried, &smallest);
         let scenario = Some(candidate.to_string());
-        let task = Task { scenario, ..Task::from_seed(failed.seed) };
+        let task = WorkerTask { scenario, ..WorkerTask::from_seed(failed.seed) };
         // A candidate that hangs or crashes its worker is a different failure.
         let Ok(now) = running.run_task(&task, limits.run, is_over) else { return false };
         worker = Some(running);

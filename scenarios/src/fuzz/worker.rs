@@ -13,14 +13,14 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
-use super::Attempt;
+use super::FuzzRunResult;
 pub use crate::compat::fuzz_worker::*;
 
 /// A request for a worker process to run one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Task {
+pub struct WorkerTask {
     pub seed: u64,
     /// The scenario text; if `None`, the worker generates the scenario from the seed.
     pub scenario: Option<String>,
@@ -31,17 +31,17 @@ pub struct Task {
     pub tag: usize,
 }
 
-impl Task {
+impl WorkerTask {
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         Self { seed, scenario: None, is_remembered: false, tag: 0 }
     }
 }
 
-/// A worker's result for one [`Task`].
+/// A worker's result for one [`WorkerTask`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TaskResult {
-    pub attempt: Attempt,
+    pub attempt: FuzzRunResult,
     /// The HTML report with the run's timeline, if the run failed and reports are enabled.
     pub page: Option<String>,
     /// Whether the scenario that ran is a failure saved by an earlier fuzzing campaign.
@@ -104,13 +104,13 @@ impl Worker {
     /// Fails on timeout, cancellation or the death of the worker. The worker cannot be reused afterwards.
     pub fn run_task(
         &mut self,
-        task: &Task,
+        task: &WorkerTask,
         limit: Duration,
         is_unwanted: impl Fn() -> bool,
     ) -> Result<TaskResult, WorkerError> {
         let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
         writeln!(self.tasks, "{line}").map_err(|_| WorkerError::Dead)?;
-        let began = wall_time();
+        let began = real_monotonic_time();
         loop {
             match self.lines.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => return serde_json::from_str(&line).map_err(|_| WorkerError::Dead),
@@ -118,7 +118,7 @@ impl Worker {
                 Err(RecvTimeoutError::Timeout) if is_unwanted() => {
                     return Err(WorkerError::Unwanted);
                 }
-                Err(RecvTimeoutError::Timeout) if wall_time() - began > limit => {
+                Err(RecvTimeoutError::Timeout) if real_monotonic_time() - began > limit => {
                     return Err(WorkerError::Late(limit.as_secs()));
                 }
                 Err(RecvTimeoutError::Timeout) => {}

@@ -16,9 +16,9 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{
-    Attempt, Symptom,
-    cause::Cause,
-    worker::{POLL_INTERVAL, Task, TaskResult, Worker, WorkerError},
+    FailureSymptom, FuzzRunResult,
+    cause::FailureCause,
+    worker::{POLL_INTERVAL, TaskResult, Worker, WorkerError, WorkerTask},
 };
 use crate::report::Verdict;
 
@@ -42,7 +42,7 @@ impl WorkerPool {
     /// Fails if a worker process cannot be spawned.
     pub fn run(
         &self,
-        tasks: impl Iterator<Item = Task> + Send,
+        tasks: impl Iterator<Item = WorkerTask> + Send,
         is_over: impl Fn() -> bool,
         mut on_result: impl FnMut(TaskResult) -> bool,
     ) -> io::Result<()> {
@@ -75,7 +75,7 @@ impl WorkerPool {
 
     fn run_worker_loop(
         &self,
-        tasks: &Mutex<impl Iterator<Item = Task>>,
+        tasks: &Mutex<impl Iterator<Item = WorkerTask>>,
         over: &AtomicBool,
         sender: mpsc::Sender<TaskResult>,
     ) -> io::Result<()> {
@@ -101,14 +101,14 @@ impl WorkerPool {
     }
 }
 
-fn crash_result(task: &Task, why: &str) -> TaskResult {
-    let attempt = Attempt {
+fn crash_result(task: &WorkerTask, why: &str) -> TaskResult {
+    let attempt = FuzzRunResult {
         seed: task.seed,
-        symptom: Symptom { verdict: Verdict::Crash.to_string(), what: why.to_owned() },
+        symptom: FailureSymptom { verdict: Verdict::Crash.to_string(), what: why.to_owned() },
         reason: Some(why.to_owned()),
-        cause: Cause::from_message(Verdict::Crash, why),
+        cause: FailureCause::from_message(Verdict::Crash, why),
         lost: true,
-        ..Attempt::default()
+        ..FuzzRunResult::default()
     };
     TaskResult { attempt, page: None, is_remembered: task.is_remembered, tag: task.tag, cpu_ms: 0 }
 }

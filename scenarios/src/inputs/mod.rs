@@ -10,6 +10,8 @@ mod tests;
 mod validity;
 mod yaml;
 
-pub(crate) use table::{Annotation, Field, InputTable, InputTiming, ScenarioPrefix, TABLE};
-pub(crate) use validity::Validity;
-pub use yaml::{InvalidYaml, Yaml};
+pub(crate) use table::{
+    AnnotationEntry, INPUT_TABLE, InputTable, ScenarioPrefix, SpecFieldInputs, WhenSettable,
+};
+pub(crate) use validity::SpecValidity;
+pub use yaml::{InvalidYaml, YamlFlowMapping};

@@ -7,7 +7,7 @@ const PLACEHOLDER_PREFIX: &str = "${";
 pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 
 /// Substituted for a placeholder whose value is unknown. It is invalid on purpose, so the operator must reject it.
-const MISSING_VALUE: &str = "none";
+const UNKNOWN_PLACEHOLDER_VALUE: &str = "none";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlaceholderValues {
@@ -40,15 +40,16 @@ impl PlaceholderValues {
         for part in parts {
             let unknown = |name: &str| UnknownPlaceholder(name.to_owned());
             let (name, rest) = part.split_once('}').ok_or_else(|| unknown(part))?;
-            expanded.push_str(&self.resolve(name).ok_or_else(|| unknown(name))?);
+            expanded.push_str(&self.placeholder_value(name).ok_or_else(|| unknown(name))?);
             expanded.push_str(rest);
         }
         Ok(expanded)
     }
 
-    fn resolve(&self, placeholder: &str) -> Option<String> {
-        let or_missing =
-            |it: &Option<String>| Some(it.as_deref().unwrap_or(MISSING_VALUE).to_owned());
+    fn placeholder_value(&self, placeholder: &str) -> Option<String> {
+        let or_missing = |it: &Option<String>| {
+            Some(it.as_deref().unwrap_or(UNKNOWN_PLACEHOLDER_VALUE).to_owned())
+        };
         match placeholder.split_at(placeholder.find(['+', '-']).unwrap_or(placeholder.len())) {
             ("clusterID", "") => or_missing(&self.cluster_id),
             ("previousUID", "") => or_missing(&self.previous_uid),
@@ -69,7 +70,7 @@ impl PlaceholderValues {
     }
 }
 
-pub(crate) fn check(text: &str) -> Result<(), UnknownPlaceholder> {
+pub(crate) fn check_known(text: &str) -> Result<(), UnknownPlaceholder> {
     PlaceholderValues::default().expand(text).map(drop)
 }
 
@@ -99,7 +100,7 @@ mod tests {
     #[test]
     fn an_unknown_or_unclosed_placeholder_is_an_error() {
         for text in ["${cluster}", "${backup+1}", "${time+soon}", "${revision"] {
-            assert!(check(text).is_err(), "{text}");
+            assert!(check_known(text).is_err(), "{text}");
         }
     }
 }

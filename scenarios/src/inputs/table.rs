@@ -6,7 +6,7 @@ use chaos::json_path;
 use serde::Deserialize;
 use serde_json::Value;
 
-pub(crate) static TABLE: LazyLock<InputTable> = LazyLock::new(|| {
+pub(crate) static INPUT_TABLE: LazyLock<InputTable> = LazyLock::new(|| {
     serde_saphyr::from_str(include_str!("table.yaml"))
         .expect("the embedded table.yaml is valid, which a test checks")
 });
@@ -15,14 +15,14 @@ pub(crate) static TABLE: LazyLock<InputTable> = LazyLock::new(|| {
 #[serde(deny_unknown_fields)]
 pub(crate) struct InputTable {
     /// Spec fields by their dotted path below `spec`.
-    pub(crate) fields: BTreeMap<String, Field>,
+    pub(crate) fields: BTreeMap<String, SpecFieldInputs>,
     /// Combinations of individually valid values that are invalid together.
     pub(crate) conflicts: Vec<BTreeMap<String, Value>>,
     /// CRD fields that are never generated, with the reason.
     #[cfg_attr(not(test), expect(dead_code, reason = "only the test of the table reads it"))]
     pub(crate) exemptions: BTreeMap<String, String>,
-    pub(crate) annotations: BTreeMap<String, Annotation>,
-    pub(crate) actions: Vec<ExternalAction>,
+    pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
+    pub(crate) actions: Vec<NonClusterUserAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
     /// For each object name used in `Field::prepare`, alternative scenario lines that each create that object.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
@@ -31,7 +31,7 @@ pub(crate) struct InputTable {
 /// The input table's entry for a spec field or a group of fields: its test values and constraints.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Field {
+pub(crate) struct SpecFieldInputs {
     /// Values that the operator must accept. A value that is listed twice is drawn twice as often.
     pub(crate) valid: Vec<Value>,
     /// Invalid values, which the operator must reject and report in a status condition.
@@ -46,7 +46,7 @@ pub(crate) struct Field {
     pub(crate) excludes: Vec<String>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
-    pub(crate) when: InputTiming,
+    pub(crate) when: WhenSettable,
     /// Whether the generator must never remove the field.
     pub(crate) required: bool,
     /// Whether the field is immutable: it can be set only when its parent field is first set, and never changed.
@@ -64,7 +64,7 @@ pub(crate) struct Field {
 /// The probability that a generated scenario uses a field whose entry does not set `odds`.
 const DEFAULT_FIELD_PROBABILITY: f64 = 0.05;
 
-impl Field {
+impl SpecFieldInputs {
     /// Returns the probability that a generated scenario uses this field. Defaults to 0 if `valid` is empty.
     pub(crate) fn probability(&self) -> f64 {
         self.odds.unwrap_or(if self.valid.is_empty() { 0.0 } else { DEFAULT_FIELD_PROBABILITY })
@@ -74,7 +74,7 @@ impl Field {
 /// The point in a cluster's lifecycle at which a field or annotation can be set.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum InputTiming {
+pub(crate) enum WhenSettable {
     #[default]
     Always,
     FirstCreation,
@@ -84,13 +84,13 @@ pub(crate) enum InputTiming {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Annotation {
+pub(crate) struct AnnotationEntry {
     /// Annotation values that the API server accepts, including some that the operator must reject or ignore.
     pub(crate) valid: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the annotation to have any effect.
     pub(crate) needs: Vec<String>,
-    pub(crate) when: InputTiming,
+    pub(crate) when: WhenSettable,
     /// Whether the annotation is set on a member's pod instead of the EtcdCluster.
     pub(crate) pod: bool,
     /// Whether the annotation may keep the cluster from converging while it is set.
@@ -100,7 +100,7 @@ pub(crate) struct Annotation {
 /// A user action on something other than the EtcdCluster. Any one of `lines` performs it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct ExternalAction {
+pub(crate) struct NonClusterUserAction {
     pub(crate) lines: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the action to be possible.
@@ -124,14 +124,14 @@ impl InputTable {
     pub(crate) fn fields_set_in<'a>(
         &'a self,
         spec: &Value,
-    ) -> impl Iterator<Item = (&'a String, &'a Field)> {
+    ) -> impl Iterator<Item = (&'a String, &'a SpecFieldInputs)> {
         self.fields.iter().filter(|(path, _)| json_path::get(spec, path).is_some())
     }
 
     pub(crate) fn fields_under<'a>(
         &'a self,
         path: &str,
-    ) -> impl Iterator<Item = (&'a String, &'a Field)> {
+    ) -> impl Iterator<Item = (&'a String, &'a SpecFieldInputs)> {
         self.fields.iter().filter(move |(row, _)| json_path::is_within(row, path))
     }
 

@@ -3,7 +3,7 @@
 use chaos::json_path::is_within;
 use serde_json::{Value, json};
 
-use super::{TABLE, Validity};
+use super::{INPUT_TABLE, SpecValidity};
 
 /// Returns the dotted paths of all leaf fields of a schema, descending into the items of object lists.
 fn leaf_paths(schema: &Value, path: &str) -> Vec<String> {
@@ -14,7 +14,7 @@ fn leaf_paths(schema: &Value, path: &str) -> Vec<String> {
 }
 
 fn crd_fields() -> Vec<String> {
-    let crd = json!(operator::api::crd());
+    let crd = json!(operator::api::cluster_crd());
     leaf_paths(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"], "")
 }
 
@@ -28,7 +28,7 @@ fn sets_field(value: &Value, path: &str) -> bool {
 }
 
 fn has_table_entry(field: &str) -> bool {
-    TABLE.fields.iter().any(|(path, row)| match field.strip_prefix(&format!("{path}.")) {
+    INPUT_TABLE.fields.iter().any(|(path, row)| match field.strip_prefix(&format!("{path}.")) {
         None => is_within(path, field) && !row.valid.is_empty(),
         Some(rest) => {
             let is_copied = |source: &String| has_table_entry(&format!("{source}.{rest}"));
@@ -43,7 +43,7 @@ fn has_table_entry(field: &str) -> bool {
 fn every_crd_field_has_a_row_or_an_exemption() {
     let fields = crd_fields();
     assert!(fields.len() > 100, "{fields:?}");
-    let is_exempt = |field: &str| TABLE.exemptions.keys().any(|path| is_within(field, path));
+    let is_exempt = |field: &str| INPUT_TABLE.exemptions.keys().any(|path| is_within(field, path));
     let missing: Vec<_> = fields.iter().filter(|it| has_table_entry(it) == is_exempt(it)).collect();
     assert!(missing.is_empty(), "table.yaml needs either a row or an exemption for {missing:?}");
     assert!(!has_table_entry("options.newField"));
@@ -53,15 +53,15 @@ fn every_crd_field_has_a_row_or_an_exemption() {
 #[test]
 fn every_row_and_exemption_is_a_crd_field() {
     let fields = crd_fields();
-    for path in TABLE.fields.keys().chain(TABLE.exemptions.keys()) {
+    for path in INPUT_TABLE.fields.keys().chain(INPUT_TABLE.exemptions.keys()) {
         assert!(fields.iter().any(|it| is_within(it, path) || is_within(path, it)), "{path}");
     }
-    for (path, row) in &TABLE.fields {
+    for (path, row) in &INPUT_TABLE.fields {
         for other in row.needs.iter().chain(&row.excludes).chain(&row.copies) {
-            let is_listed = TABLE.fields_under(other).next().is_some();
+            let is_listed = INPUT_TABLE.fields_under(other).next().is_some();
             assert!(is_listed, "{path} refers to {other}, which is not in table.yaml");
         }
-        assert!(row.prepare.iter().all(|it| TABLE.prerequisites.contains_key(it)), "{path}");
+        assert!(row.prepare.iter().all(|it| INPUT_TABLE.prerequisites.contains_key(it)), "{path}");
     }
 }
 
@@ -72,7 +72,7 @@ fn every_documented_annotation_has_a_row() {
     let rows = section.lines().take_while(|line| !line.starts_with("## "));
     let mut documented: Vec<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
     documented.sort_unstable();
-    assert_eq!(TABLE.annotations.keys().collect::<Vec<_>>(), documented);
+    assert_eq!(INPUT_TABLE.annotations.keys().collect::<Vec<_>>(), documented);
 }
 
 #[test]
@@ -80,19 +80,22 @@ fn a_spec_is_valid_only_if_the_table_says_so() {
     let store = json!({"volume": {"claimName": "backups"}});
     let restore = json!({"cluster": "default/demo", "store": store, "to": "2026-12-20T10:03:00Z"});
     let cases = [
-        (json!({"size": 3, "tls": {}}), Validity::Valid),
-        (json!({"backup": {"store": store}, "bootstrap": {"restore": restore}}), Validity::Valid),
-        (json!({"size": 4}), Validity::Unknown),
-        (json!({"size": 3, "colour": "red"}), Validity::Unknown),
-        (json!({"size": 3, "tls": {"issuerRef": {}}}), Validity::Unknown),
-        (json!({"backup": {"store": store, "continuous": {}}}), Validity::Unknown),
-        (json!({"size": 12, "colour": "red"}), Validity::Invalid),
+        (json!({"size": 3, "tls": {}}), SpecValidity::Valid),
+        (
+            json!({"backup": {"store": store}, "bootstrap": {"restore": restore}}),
+            SpecValidity::Valid,
+        ),
+        (json!({"size": 4}), SpecValidity::Unknown),
+        (json!({"size": 3, "colour": "red"}), SpecValidity::Unknown),
+        (json!({"size": 3, "tls": {"issuerRef": {}}}), SpecValidity::Unknown),
+        (json!({"backup": {"store": store, "continuous": {}}}), SpecValidity::Unknown),
+        (json!({"size": 12, "colour": "red"}), SpecValidity::Invalid),
         (
             json!({"options": {"autoCompactionMode": "revision", "autoCompactionRetention": "1m"}}),
-            Validity::Invalid,
+            SpecValidity::Invalid,
         ),
     ];
     for (spec, expected) in cases {
-        assert_eq!(TABLE.validity(&spec), expected, "{spec}");
+        assert_eq!(INPUT_TABLE.validity(&spec), expected, "{spec}");
     }
 }

@@ -3,11 +3,11 @@
 use chaos::json_path;
 use serde_json::Value;
 
-use super::{Field, InputTable, placeholder};
+use super::{InputTable, SpecFieldInputs, placeholder};
 
 /// Whether a spec is valid according to `table.yaml`. The variants go from best to worst, and the worst field decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Validity {
+pub(crate) enum SpecValidity {
     /// Every value is listed as valid, and every rule between fields holds.
     Valid,
     /// The table does not list some value or combination.
@@ -17,7 +17,7 @@ pub(crate) enum Validity {
 }
 
 impl InputTable {
-    pub(crate) fn validity(&self, spec: &Value) -> Validity {
+    pub(crate) fn validity(&self, spec: &Value) -> SpecValidity {
         let is_set = |path: &String| json_path::get(spec, path).is_some();
         let breaks_rule = self
             .fields_set_in(spec)
@@ -26,41 +26,41 @@ impl InputTable {
             values.iter().all(|(path, value)| json_path::get(spec, path) == Some(value))
         });
         let of_rules = match (has_conflict, breaks_rule) {
-            (true, _) => Validity::Invalid,
-            (_, true) => Validity::Unknown,
-            _ => Validity::Valid,
+            (true, _) => SpecValidity::Invalid,
+            (_, true) => SpecValidity::Unknown,
+            _ => SpecValidity::Valid,
         };
         of_rules.max(self.validity_of_children(spec, "", spec))
     }
 
-    fn validity_of_children(&self, spec: &Value, prefix: &str, object: &Value) -> Validity {
+    fn validity_of_children(&self, spec: &Value, prefix: &str, object: &Value) -> SpecValidity {
         let children = object.as_object().into_iter().flatten();
         let each = children.map(|(key, it)| self.validity_at(spec, &format!("{prefix}{key}"), it));
-        each.max().unwrap_or(Validity::Unknown)
+        each.max().unwrap_or(SpecValidity::Unknown)
     }
 
-    fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> Validity {
+    fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> SpecValidity {
         let is_group = self.fields_under(path).any(|(row, _)| row != path);
         if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
             return self.validity_of_children(spec, &format!("{path}."), value);
         }
-        self.fields.get(path).map_or(Validity::Unknown, |field| field.validity(spec, value))
+        self.fields.get(path).map_or(SpecValidity::Unknown, |field| field.validity(spec, value))
     }
 }
 
-impl Field {
-    fn validity(&self, spec: &Value, value: &Value) -> Validity {
+impl SpecFieldInputs {
+    fn validity(&self, spec: &Value, value: &Value) -> SpecValidity {
         let copied = self.copies.as_ref().and_then(|path| json_path::get(spec, path));
         let matches = |valid: &Value| match (valid.as_str(), value.as_str()) {
             (Some(template), Some(text)) => placeholder::matches_template(template, text),
             _ => valid == value,
         };
         if self.invalid.contains(value) {
-            Validity::Invalid
+            SpecValidity::Invalid
         } else if copied == Some(value) || self.valid.iter().any(matches) {
-            Validity::Valid
+            SpecValidity::Valid
         } else {
-            Validity::Unknown
+            SpecValidity::Unknown
         }
     }
 }

@@ -8,7 +8,7 @@ use super::placeholder;
 
 /// A YAML mapping in flow style. It keeps its original text, which is sent to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Yaml {
+pub struct YamlFlowMapping {
     text: String,
     value: Value,
 }
@@ -18,7 +18,7 @@ pub struct Yaml {
 #[error("expected a YAML mapping such as `{{size: 3}}`: {0}")]
 pub struct InvalidYaml(String);
 
-impl Yaml {
+impl YamlFlowMapping {
     /// Returns the mapping as JSON, with placeholders unexpanded.
     #[must_use]
     pub fn value(&self) -> &Value {
@@ -26,7 +26,7 @@ impl Yaml {
     }
 }
 
-impl FromStr for Yaml {
+impl FromStr for YamlFlowMapping {
     type Err = InvalidYaml;
 
     fn from_str(text: &str) -> Result<Self, InvalidYaml> {
@@ -34,7 +34,7 @@ impl FromStr for Yaml {
             let hint = if text.contains("${") { "; put placeholders in double quotes" } else { "" };
             InvalidYaml(format!("{}{hint}", error.to_string().lines().next().unwrap_or_default()))
         };
-        placeholder::check(text).map_err(|unknown| InvalidYaml(unknown.to_string()))?;
+        placeholder::check_known(text).map_err(|unknown| InvalidYaml(unknown.to_string()))?;
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
         let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(explain)?;
@@ -61,13 +61,13 @@ fn find_key_without_space(value: &Value) -> Option<&str> {
     }
 }
 
-impl From<Value> for Yaml {
+impl From<Value> for YamlFlowMapping {
     fn from(value: Value) -> Self {
         Self { text: format_flow_style(&value), value }
     }
 }
 
-impl fmt::Display for Yaml {
+impl fmt::Display for YamlFlowMapping {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
@@ -109,13 +109,16 @@ mod tests {
     fn printed_values_keep_their_types() {
         let value =
             json!({"a": ["no", "3", 3, true, "x y", "${time}", {}], "b/c": null, "d": "a: \"b\""});
-        let printed = Yaml::from(value.clone()).to_string();
-        assert_eq!(printed.parse::<Yaml>().map(|it| it.value), Ok(value), "{printed}");
+        let printed = YamlFlowMapping::from(value.clone()).to_string();
+        assert_eq!(printed.parse::<YamlFlowMapping>().map(|it| it.value), Ok(value), "{printed}");
     }
 
     #[test]
     fn a_leading_zero_means_octal() {
-        assert_eq!("{mode: 0400}".parse::<Yaml>().map(|it| it.value), Ok(json!({"mode": 256})));
+        assert_eq!(
+            "{mode: 0400}".parse::<YamlFlowMapping>().map(|it| it.value),
+            Ok(json!({"mode": 256}))
+        );
     }
 
     #[test]
@@ -128,7 +131,7 @@ mod tests {
             "{a: ${revision}}",
             "{size: \"${sizes}\"}",
         ] {
-            assert!(text.parse::<Yaml>().is_err(), "{text}");
+            assert!(text.parse::<YamlFlowMapping>().is_err(), "{text}");
         }
     }
 }

@@ -9,11 +9,11 @@ use operator::cluster::identity::MAINTENANCE_ANNOTATION;
 use crate::inputs::placeholder;
 
 /// The minimum time before the simulated user runs the same recommended command again.
-const REPEAT_DELAY: Duration = Duration::from_secs(90);
+const COMMAND_REPEAT_DELAY: Duration = Duration::from_secs(90);
 
 /// The commands that one condition recommends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Advice {
+pub(crate) enum RecommendedCommand {
     /// `kubectl annotate`. The value may contain placeholders.
     Annotate { key: String, value: String },
     /// One or more `kubectl delete KIND NAME` commands, as `(kind, name)` pairs.
@@ -22,7 +22,9 @@ pub(crate) enum Advice {
 
 /// Returns the kubectl commands that the cluster's condition messages recommend. If one message offers a choice of
 /// `kubectl annotate` commands, returns only the first.
-pub(crate) fn recommended_commands(resource: &ObservedCluster) -> impl Iterator<Item = Advice> {
+pub(crate) fn recommended_commands(
+    resource: &ObservedCluster,
+) -> impl Iterator<Item = RecommendedCommand> {
     // A message may quote the user's own annotation, which is not a recommendation.
     let is_quoted = |command: &&str| resource.annotations.values().any(|it| it.contains(command));
     resource.conditions.iter().filter_map(move |condition| {
@@ -31,7 +33,7 @@ pub(crate) fn recommended_commands(resource: &ObservedCluster) -> impl Iterator<
         let deletions: Vec<_> = commands.clone().filter_map(parse_delete_command).collect();
         commands
             .find_map(parse_annotate_command)
-            .or((!deletions.is_empty()).then_some(Advice::Delete(deletions)))
+            .or((!deletions.is_empty()).then_some(RecommendedCommand::Delete(deletions)))
     })
 }
 
@@ -50,13 +52,13 @@ pub(crate) fn mentions_manual_step(resource: &ObservedCluster, step: &str) -> bo
     resource.conditions.iter().any(|it| it.message.contains(step))
 }
 
-fn parse_annotate_command(command: &str) -> Option<Advice> {
+fn parse_annotate_command(command: &str) -> Option<RecommendedCommand> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // Placeholders stand for the time that the shell would insert and the backup name that the user would.
     let value = value
         .replace("$(date -u +%FT%TZ)", "${time}")
         .replace("BACKUP", placeholder::BACKUP_PLACEHOLDER);
-    Some(Advice::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
+    Some(RecommendedCommand::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
 }
 
 fn parse_delete_command(command: &str) -> Option<(String, String)> {
@@ -65,7 +67,7 @@ fn parse_delete_command(command: &str) -> Option<(String, String)> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AdvicePolicy {
+pub(crate) struct AdviceFollowingPolicy {
     /// The delay between reading a recommended command and running it. The user runs it even if it is outdated by then.
     pub(crate) delay: Duration,
     pub(crate) approves_maintenance: bool,
@@ -74,20 +76,20 @@ pub(crate) struct AdvicePolicy {
 /// A simulated user who watches the cluster's conditions and runs the commands that they recommend.
 #[derive(Debug, Default)]
 pub(crate) struct SimulatedUser {
-    policy: Option<AdvicePolicy>,
+    policy: Option<AdviceFollowingPolicy>,
     /// The recommended command that the user has read but not yet run, and when it was read.
-    pending: Option<(Advice, Duration)>,
+    pending: Option<(RecommendedCommand, Duration)>,
     /// When each recommended command was last run.
-    done: BTreeMap<Advice, Duration>,
+    done: BTreeMap<RecommendedCommand, Duration>,
     repeats_last: bool,
 }
 
 impl SimulatedUser {
-    pub(crate) fn set_policy(&mut self, policy: Option<AdvicePolicy>) {
+    pub(crate) fn set_policy(&mut self, policy: Option<AdviceFollowingPolicy>) {
         self.policy = policy;
     }
 
-    pub(crate) fn repeat_last(&mut self) {
+    pub(crate) fn repeat_last_command(&mut self) {
         self.repeats_last = true;
     }
 
@@ -96,17 +98,16 @@ impl SimulatedUser {
         &mut self,
         resource: &ObservedCluster,
         now: Duration,
-    ) -> Option<Advice> {
+    ) -> Option<RecommendedCommand> {
         if std::mem::take(&mut self.repeats_last) {
             return self.done.iter().max_by_key(|(_, at)| **at).map(|(advice, _)| advice.clone());
         }
         let policy = self.policy?;
         if self.pending.is_none() {
-            let is_wanted = |advice: &Advice| {
-                let is_maintenance =
-                    matches!(advice, Advice::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
+            let is_wanted = |advice: &RecommendedCommand| {
+                let is_maintenance = matches!(advice, RecommendedCommand::Annotate { key, .. } if key == MAINTENANCE_ANNOTATION);
                 (policy.approves_maintenance || !is_maintenance)
-                    && self.done.get(advice).is_none_or(|at| now >= *at + REPEAT_DELAY)
+                    && self.done.get(advice).is_none_or(|at| now >= *at + COMMAND_REPEAT_DELAY)
             };
             self.pending = recommended_commands(resource).find(is_wanted).map(|it| (it, now));
         }
@@ -127,8 +128,8 @@ mod tests {
         ObservedCluster { conditions: vec![condition], ..ObservedCluster::default() }
     }
 
-    fn annotate(key: &str, value: &str) -> Advice {
-        Advice::Annotate { key: key.to_owned(), value: value.to_owned() }
+    fn annotate(key: &str, value: &str) -> RecommendedCommand {
+        RecommendedCommand::Annotate { key: key.to_owned(), value: value.to_owned() }
     }
 
     const ANNOTATE_COMMAND: &str = "kubectl annotate etcdcluster demo -n a --overwrite";
@@ -144,7 +145,7 @@ mod tests {
         assert_eq!(read(&time), Some(annotate("a", "${time}")));
         let deletions = [("pvc", "a"), ("pod", "b")].map(|(a, b)| (a.to_owned(), b.to_owned()));
         let message = "`kubectl delete pvc a` and `kubectl delete pod b`";
-        assert_eq!(read(message), Some(Advice::Delete(deletions.into())));
+        assert_eq!(read(message), Some(RecommendedCommand::Delete(deletions.into())));
         assert_eq!(read("see `kubectl logs demo-0`"), None);
         let mut quoting = resource_with_message("the annotation has \"`kubectl delete pod a`\"");
         quoting.annotations.insert("a".to_owned(), "`kubectl delete pod a`".to_owned());
@@ -169,11 +170,12 @@ mod tests {
             resource_with_message("all is well"),
         );
         assert_eq!(reader.take_due_advice(&advises, at(0)), None, "advice is ignored at first");
-        reader.set_policy(Some(AdvicePolicy { delay: at(30), approves_maintenance: false }));
+        reader
+            .set_policy(Some(AdviceFollowingPolicy { delay: at(30), approves_maintenance: false }));
         assert_eq!(reader.take_due_advice(&advises, at(1)), None);
         assert_eq!(reader.take_due_advice(&silent, at(31)), Some(annotate("a", "1")));
         assert_eq!(reader.take_due_advice(&advises, at(62)), None);
-        reader.repeat_last();
+        reader.repeat_last_command();
         assert_eq!(reader.take_due_advice(&silent, at(63)), Some(annotate("a", "1")));
     }
 }

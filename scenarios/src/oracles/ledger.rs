@@ -16,7 +16,7 @@ pub(crate) struct AcknowledgedWrite {
 }
 
 #[derive(Debug)]
-struct Write {
+struct LedgerWrite {
     parent: Option<WriteId>,
     sent: Duration,
     /// The etcd revision of the write; `None` while its outcome is unknown.
@@ -34,18 +34,18 @@ pub(crate) struct WriteLoss {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
-    writes: Vec<Write>,
+pub(crate) struct WriteLedger {
+    writes: Vec<LedgerWrite>,
     /// The write whose value the client last saw in the key.
     head: Option<WriteId>,
     last_acknowledged: Option<AcknowledgedWrite>,
     losses: Vec<WriteLoss>,
 }
 
-impl Ledger {
+impl WriteLedger {
     /// Records a compare-and-swap that is about to be sent. Returns `(expected value, new value)`.
-    pub(crate) fn record_send(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
-        self.writes.push(Write { parent: self.head, sent: now, revision: None });
+    pub(crate) fn record_write_sent(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
+        self.writes.push(LedgerWrite { parent: self.head, sent: now, revision: None });
         (self.head, self.writes.len() - 1)
     }
 
@@ -57,7 +57,7 @@ impl Ledger {
 
     /// Records that a compare-and-swap failed because the key held `found`. Any acknowledged write that is not in the
     /// chain of writes leading to `found` is recorded as lost.
-    pub(crate) fn record_mismatch(&mut self, found: Option<WriteId>, now: Duration) {
+    pub(crate) fn record_failed_compare(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(found).collect();
         let lost = self.ancestry(self.head).take_while(|id| !kept.contains(id));
@@ -83,7 +83,7 @@ impl Ledger {
     }
 
     fn acknowledged_write(&self, id: WriteId) -> Option<AcknowledgedWrite> {
-        let Write { sent, revision, .. } = self.writes[id];
+        let LedgerWrite { sent, revision, .. } = self.writes[id];
         Some(AcknowledgedWrite { revision: revision?, sent })
     }
 }
@@ -93,17 +93,17 @@ mod tests {
     use super::*;
 
     /// A ledger with writes 0, 1 and 2, acknowledged at revisions 10, 11 and 12.
-    fn three_writes() -> Ledger {
-        let mut ledger = Ledger::default();
+    fn three_writes() -> WriteLedger {
+        let mut ledger = WriteLedger::default();
         for revision in 10..13 {
-            let (_, id) = ledger.record_send(Duration::ZERO);
+            let (_, id) = ledger.record_write_sent(Duration::ZERO);
             ledger.acknowledge(id, revision);
         }
         ledger
     }
 
-    fn losses_after(ledger: &mut Ledger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
-        ledger.record_mismatch(found, Duration::ZERO);
+    fn losses_after(ledger: &mut WriteLedger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
+        ledger.record_failed_compare(found, Duration::ZERO);
         let losses = ledger.take_losses().into_iter();
         losses.map(|it| (it.count, it.oldest.revision, it.newest.revision)).collect()
     }
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_write_of_unknown_outcome_may_appear_and_disappear() {
         let mut ledger = three_writes();
-        let (_, unknown) = ledger.record_send(Duration::ZERO);
+        let (_, unknown) = ledger.record_write_sent(Duration::ZERO);
         assert_eq!(losses_after(&mut ledger, Some(unknown)), []);
         assert_eq!(losses_after(&mut ledger, Some(2)), []);
     }
@@ -126,7 +126,7 @@ mod tests {
     fn a_return_to_an_abandoned_branch_loses_the_current_one() {
         let mut ledger = three_writes();
         losses_after(&mut ledger, Some(0));
-        let (expected, id) = ledger.record_send(Duration::ZERO);
+        let (expected, id) = ledger.record_write_sent(Duration::ZERO);
         assert_eq!(expected, Some(0));
         ledger.acknowledge(id, 50);
         assert_eq!(losses_after(&mut ledger, Some(2)), [(1, 50, 50)]);

@@ -42,9 +42,9 @@ impl FlattenedObjects {
                 "spec": object["spec"], "data": data,
                 "exists": true,
             });
-            flatten(&comparable, &format!("{kind}/{own_name}"), &mut settings);
+            flatten_json_into(&comparable, &format!("{kind}/{own_name}"), &mut settings);
         }
-        let anonymous = |text: String| mask_identity(&text, name, uid);
+        let anonymous = |text: String| mask_cluster_name_and_ids(&text, name, uid);
         Self(settings.into_iter().map(|(path, it)| (anonymous(path), anonymous(it))).collect())
     }
 
@@ -78,7 +78,7 @@ fn parse_member_configs(data: &Value) -> Value {
     Value::Object(files.collect())
 }
 
-fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
+fn flatten_json_into(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {
@@ -86,13 +86,13 @@ fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
                 let is_ignored = IGNORED_FIELDS.contains(&key.as_str())
                     || IGNORED_KEY_PREFIXES.iter().any(|it| key.starts_with(it));
                 if !is_ignored {
-                    flatten(value, &format!("{path}.{key}"), settings);
+                    flatten_json_into(value, &format!("{path}.{key}"), settings);
                 }
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                flatten(item, &format!("{path}[{index}]"), settings);
+                flatten_json_into(item, &format!("{path}[{index}]"), settings);
             }
         }
         scalar => drop(settings.insert(path.to_owned(), scalar.to_string())),
@@ -100,15 +100,15 @@ fn flatten(value: &Value, path: &str, settings: &mut BTreeMap<String, String>) {
 }
 
 /// Masks the cluster's name and UID in `text`, and the hash suffixes of object names.
-fn mask_identity(text: &str, name: &str, uid: &str) -> String {
-    const MIN_HASH_LEN: usize = 8;
+fn mask_cluster_name_and_ids(text: &str, name: &str, uid: &str) -> String {
+    const MIN_HASH_SUFFIX_LEN: usize = 8;
     let text = text.replace(uid, "UID").replace(name, "NAME");
     let words = text.split_inclusive(|it: char| !it.is_ascii_alphanumeric());
     let mut after_dash = false;
     let words = words.map(|word| {
         let letters = word.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
         let is_hash = std::mem::replace(&mut after_dash, word.ends_with('-'))
-            && letters.len() >= MIN_HASH_LEN
+            && letters.len() >= MIN_HASH_SUFFIX_LEN
             && letters.chars().all(|it| it.is_ascii_hexdigit());
         if is_hash { word.replace(letters, "HASH") } else { word.to_owned() }
     });

@@ -6,10 +6,10 @@ use chaos::{Observation, Violation, observation::ObservedCluster};
 use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::Value;
 
-use crate::inputs::{TABLE, Validity};
+use crate::inputs::{INPUT_TABLE, SpecValidity};
 
-pub(crate) const VALID_SPEC_IS_ACCEPTED: &str = "a valid spec is never rejected";
-const UPGRADE_WAITS_FOR_WINDOW: &str = "an upgrade waits for the maintenance window";
+pub(crate) const VALID_SPEC_ACCEPTED_INVARIANT: &str = "a valid spec is never rejected";
+const UPGRADE_WINDOW_INVARIANT: &str = "an upgrade waits for the maintenance window";
 
 /// The `reason` values of status conditions by which the operator reports that a spec is invalid in itself.
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
@@ -18,7 +18,7 @@ const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 const STALE_REJECTION_PERIOD: Duration = Duration::from_secs(30);
 
 /// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
-const STATE_REJECTION_REASONS: [&str; 6] = [
+const STATE_BASED_REJECTION_REASONS: [&str; 6] = [
     // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
     "UpgradePathRefused",
@@ -38,7 +38,7 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
     let mut reasons =
         current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
     reasons.find(|(reason, _)| {
-        INVALID_SPEC_REASONS.contains(reason) || STATE_REJECTION_REASONS.contains(reason)
+        INVALID_SPEC_REASONS.contains(reason) || STATE_BASED_REJECTION_REASONS.contains(reason)
     })
 }
 
@@ -58,13 +58,13 @@ impl SpecOracle {
         self.was_pruned = true;
     }
 
-    pub(crate) fn was_pruned(&self) -> bool {
+    pub(crate) fn was_spec_pruned_by_old_crd(&self) -> bool {
         self.was_pruned
     }
 
     /// Returns a violation if the operator rejects a valid spec, or upgrades etcd while maintenance still awaits the
     /// user's approval. `cluster` is the EtcdCluster as JSON.
-    pub(crate) fn check(
+    pub(crate) fn find_spec_violation(
         &mut self,
         observed: &Observation,
         cluster: &Value,
@@ -75,8 +75,8 @@ impl SpecOracle {
         let rejected =
             self.check_spec_accepted(observed.at, resource.generation, cluster, has_fault);
         let upgraded = self.check_upgrade_approved(observed, resource, cluster);
-        let rejected = rejected.map(|it| broken(VALID_SPEC_IS_ACCEPTED, it));
-        rejected.or(upgraded.map(|it| broken(UPGRADE_WAITS_FOR_WINDOW, it)))
+        let rejected = rejected.map(|it| broken(VALID_SPEC_ACCEPTED_INVARIANT, it));
+        rejected.or(upgraded.map(|it| broken(UPGRADE_WINDOW_INVARIANT, it)))
     }
 
     fn check_spec_accepted(
@@ -96,7 +96,7 @@ impl SpecOracle {
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
         since.take_if(|since| now >= *since + STALE_REJECTION_PERIOD)?;
-        (TABLE.validity(&cluster["spec"]) == Validity::Valid)
+        (INPUT_TABLE.validity(&cluster["spec"]) == SpecValidity::Valid)
             .then(|| format!("the operator rejects a valid spec: {message}"))
     }
 
@@ -172,13 +172,13 @@ mod tests {
             });
             let (mut oracle, mut observed) =
                 (SpecOracle::default(), observation("3.6.17", "3.6.17", false));
-            assert_eq!(oracle.check(&observed, &cluster, false), None);
+            assert_eq!(oracle.find_spec_violation(&observed, &cluster, false), None);
             observed.at += STALE_REJECTION_PERIOD;
-            oracle.check(&observed, &cluster, false).map(|it| it.invariant)
+            oracle.find_spec_violation(&observed, &cluster, false).map(|it| it.invariant)
         };
         assert_eq!(
             [broken(3, 1), broken(4, 1), broken(12, 1)],
-            [Some(VALID_SPEC_IS_ACCEPTED), None, None]
+            [Some(VALID_SPEC_ACCEPTED_INVARIANT), None, None]
         );
         assert_eq!(broken(3, 2), None, "the condition is about an earlier spec");
     }
@@ -192,8 +192,11 @@ mod tests {
                 observation("3.6.17", "3.6.17", !is_approved),
             ];
             let mut oracle = SpecOracle::default();
-            steps.iter().find_map(|it| oracle.check(it, &json!({}), false)).map(|it| it.invariant)
+            steps
+                .iter()
+                .find_map(|it| oracle.find_spec_violation(it, &json!({}), false))
+                .map(|it| it.invariant)
         };
-        assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WAITS_FOR_WINDOW), None]);
+        assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WINDOW_INVARIANT), None]);
     }
 }

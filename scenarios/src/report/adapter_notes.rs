@@ -23,7 +23,7 @@ pub struct AdapterNotes {
 
 impl AdapterNotes {
     #[must_use]
-    pub fn lines(&self) -> Vec<String> {
+    pub fn to_report_lines(&self) -> Vec<String> {
         let left_out =
             self.left_out.iter().map(|it| format!("skipped, not supported by this operator: {it}"));
         let unscored = self.unscored.iter().map(|it| format!("not scored: {it}"));

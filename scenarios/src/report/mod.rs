@@ -188,9 +188,9 @@ impl Report {
 
     /// Returns lines that explain the failure: violated invariants, the cluster's status and adapter notes.
     #[must_use]
-    pub fn explanation(&self) -> Vec<String> {
+    pub fn failure_explanation(&self) -> Vec<String> {
         let mut lines = explain_failure(&self.violations, &self.said);
-        lines.extend(self.remarks.iter().flat_map(AdapterNotes::lines));
+        lines.extend(self.remarks.iter().flat_map(AdapterNotes::to_report_lines));
         lines
     }
 }
@@ -251,12 +251,12 @@ pub struct TimelineEntry {
     pub at: Duration,
     pub what: String,
     #[serde(skip)]
-    pub kind: TimelineKind,
+    pub kind: TimelineEntrySource,
 }
 
 /// The source of a timeline entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimelineKind {
+pub enum TimelineEntrySource {
     Fault,
     User,
     Operator,
@@ -271,7 +271,7 @@ fn serialize_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Resul
 
 #[cfg(test)]
 impl Report {
-    pub(crate) fn sample() -> Self {
+    pub(crate) fn example_for_tests() -> Self {
         Self {
             subject: RunParameters {
                 scenario: "walk".to_owned(),
@@ -335,7 +335,7 @@ mod tests {
 
     #[test]
     fn a_known_failure_does_not_excuse_an_undecided_run() {
-        let report = Report { verdict: Verdict::Undecided, ..Report::sample() };
+        let report = Report { verdict: Verdict::Undecided, ..Report::example_for_tests() };
         let report = report.with_known_failure(Some("a bug"));
         assert_eq!(report.effective_verdict(), Verdict::Undecided);
     }

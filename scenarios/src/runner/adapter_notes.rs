@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use chaos::{invariants::ready_count_is_accurate::ReadyCountIsAccurate, observation::ForbiddenAct};
+use chaos::{
+    invariants::ready_count_is_accurate::ReadyCountIsAccurate, observation::ForbiddenBehavior,
+};
 use simulator::kubernetes::api::resource::PODS;
 
 use super::{RunFailure, ScenarioRun, StepResult};
@@ -16,7 +18,7 @@ const NOT_MODELLED_MARKERS: [&str; 2] = ["not modelled", "no matches for kind"];
 const LOG_EXCERPT_LIMITS: (usize, usize) = (3, 500);
 
 #[derive(Default)]
-pub(super) struct AdapterFindings {
+pub(super) struct ThirdPartyOperatorFindings {
     /// Whether the operator kept making API calls when it should have been idle.
     pub(super) is_not_idle: bool,
     unread: bool,
@@ -28,18 +30,18 @@ impl ScenarioRun<'_> {
     /// Handles an exit of the operator, normally by failing the run. An operator that runs as an external program may
     /// exit during a fault that affects it, because most operators exit when they lose their Lease or the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
-        if self.user.world.program().is_none() || !self.user.is_operator_hindered() {
+        if self.user.world.program().is_none() || !self.user.is_operator_impaired_by_fault() {
             let category = Some(CheckCategory::GetsThere);
             return Err(RunFailure { category, ..RunFailure::new(Verdict::Crash, reason) });
         }
-        self.log_timeline(format!("{reason} during a fault and will be restarted"));
+        self.add_timeline_note(format!("{reason} during a fault and will be restarted"));
         Ok(())
     }
 
     /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
     pub(super) async fn read_back_after_failure(&mut self) {
         if self.user.world.program().is_some() && self.history_violations.is_empty() {
-            match self.user.read_back(&self.current_history()).await {
+            match self.user.read_back_writes(&self.current_history()).await {
                 Ok(read) => self.history_violations.extend(read.lost.into_iter().take(1)),
                 Err(_) => self.findings.unread = true,
             }
@@ -82,11 +84,13 @@ impl ScenarioRun<'_> {
 
     pub(super) async fn adapter_notes(&self, ended: &StepResult) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
-        let acts = self.user.world.wire().map(|it| it.forbidden_acts()).unwrap_or_default();
+        let acts = self.user.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         let acts = acts.iter().filter_map(|act| match act {
-            ForbiddenAct::BlindDeletion(_) => Some("deletes objects without a UID precondition"),
-            ForbiddenAct::WriteStorm(_) => Some("writes the same object in a hot loop"),
-            ForbiddenAct::HalfABackup(_) | ForbiddenAct::Stray(_) => None,
+            ForbiddenBehavior::BlindDeletion(_) => {
+                Some("deletes objects without a UID precondition")
+            }
+            ForbiddenBehavior::WriteStorm(_) => Some("writes the same object in a hot loop"),
+            ForbiddenBehavior::HalfABackup(_) | ForbiddenBehavior::Stray(_) => None,
         });
         let restless =
             self.findings.is_not_idle.then_some("keeps making API calls while the cluster is idle");
@@ -106,8 +110,8 @@ impl ScenarioRun<'_> {
     /// Returns an error message, if any, showing that the operator used a feature that the simulator lacks.
     async fn find_simulator_limitation(&self) -> Option<String> {
         let kubernetes = self.user.world.kubernetes()?;
-        let trace = kubernetes.trace().since(0).into_iter().map(|line| line.what);
-        let pods = kubernetes.with_api(|api| api.list(&PODS, None));
+        let trace = kubernetes.trace().lines_since(0).into_iter().map(|line| line.what);
+        let pods = kubernetes.with_api_server_state(|api| api.list(&PODS, None));
         let statuses = pods.iter().flat_map(|pod| {
             ["initContainerStatuses", "containerStatuses"].map(|it| pod["status"][it].as_array())
         });

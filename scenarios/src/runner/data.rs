@@ -31,7 +31,8 @@ impl ScenarioRun<'_> {
             Expectation::Restored { within } => {
                 let lacks = async |user: &User| user.check_restore_complete().await;
                 self.poll_until_met(expectation, *within, lacks).await?;
-                let differs = self.with_retries(async |user, _| user.check_target_restored().await);
+                let differs = self
+                    .with_api_retries(async |user, _| user.check_restore_matches_target().await);
                 fail_on_mismatch(expectation, differs.await?)?;
                 self.start_new_history();
                 Ok(())
@@ -42,11 +43,13 @@ impl ScenarioRun<'_> {
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {
-                let missing = self.with_retries(async |user, _| user.check_backup_readable().await);
+                let missing =
+                    self.with_api_retries(async |user, _| user.check_backup_readable().await);
                 fail_on_mismatch(expectation, missing.await?)
             }
             Expectation::MomentReadable => {
-                let missing = self.with_retries(async |user, _| user.check_target_readable().await);
+                let missing = self
+                    .with_api_retries(async |user, _| user.check_restore_target_keys_kept().await);
                 fail_on_mismatch(expectation, missing.await?)
             }
             Expectation::SameData => self.check_members_consistent(expectation).await,
@@ -58,7 +61,7 @@ impl ScenarioRun<'_> {
     async fn check_members_consistent(&mut self, expectation: &Expectation) -> StepResult {
         let (cluster, difference) = (&self.scenario.cluster, Cell::new(None));
         let lacks = async |user: &User| {
-            let compared = user.compare_members(&cluster.name).await?;
+            let compared = user.compare_member_hashes(&cluster.name).await?;
             Ok(compared.map(|found| difference.set(found)).err())
         };
         let within = Span::from_millis(HASH_COMPARE_TIMEOUT_MS).unwrap_or(Span::SECOND);

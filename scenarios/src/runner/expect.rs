@@ -109,9 +109,9 @@ impl ScenarioRun<'_> {
 
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
         self.observe().await?;
-        let before = self.last.as_ref().and_then(last_passed_drill);
+        let before = self.last.as_ref().and_then(last_passed_drill_time);
         let another = |observed: &Observation| {
-            let missing = match last_passed_drill(observed) {
+            let missing = match last_passed_drill_time(observed) {
                 Some(now) if Some(&now) != before.as_ref() => return Ok(()),
                 Some(last) => format!("no drill has passed since {last}"),
                 None => "no drill has finished yet, or the last one failed".to_owned(),
@@ -161,7 +161,7 @@ impl ScenarioRun<'_> {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
-            let missing = self.with_retries(async |user, _| lacks(user).await);
+            let missing = self.with_api_retries(async |user, _| lacks(user).await);
             let Some(missing) = missing.await? else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
@@ -176,7 +176,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
-            return Err(unmet_expectation(expectation, &missing));
+            return Err(never_met_failure(expectation, &missing));
         }
         (self.emit)(RunEvent::Waiting { at, missing });
         self.advance_time(deadline - at).await
@@ -201,7 +201,7 @@ impl ScenarioRun<'_> {
             excused |= observed.check_members_agree(count).is_err();
             if !excused {
                 let settled = observed.check_converged(count);
-                settled.map_err(|missing| broken_expectation(expectation, &missing))?;
+                settled.map_err(|missing| no_longer_holds_failure(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
@@ -234,11 +234,11 @@ impl ScenarioRun<'_> {
             let Some(observed) = &self.last else { continue };
             observed
                 .check_converged(count)
-                .map_err(|missing| broken_expectation(expectation, &missing))?;
+                .map_err(|missing| no_longer_holds_failure(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
             if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";
-                return Err(broken_expectation(expectation, what));
+                return Err(no_longer_holds_failure(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
@@ -251,13 +251,13 @@ impl ScenarioRun<'_> {
                 let Some((now, (since, before))) = self.user.world.calls().zip(calls) else {
                     return Ok(());
                 };
-                let made = now.since(&before).kubernetes;
+                let made = now.increase_since(&before).kubernetes;
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.findings.is_not_idle |= rest.is_err();
                     return Ok(());
                 }
-                return rest.map_err(|what| broken_expectation(expectation, &what));
+                return rest.map_err(|what| no_longer_holds_failure(expectation, &what));
             }
             let missing = "nothing; checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
@@ -274,13 +274,14 @@ impl ScenarioRun<'_> {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
-            let left =
-                self.with_retries(async |user, cluster| user.leftovers(cluster).await).await?;
+            let left = self
+                .with_api_retries(async |user, cluster| user.list_leftover_objects(cluster).await)
+                .await?;
             let mut too_much = left.others;
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(broken_expectation(expectation, "no volume is left"));
+                return Err(no_longer_holds_failure(expectation, "no volume is left"));
             }
             if too_much.is_empty() {
                 return Ok(());
@@ -291,7 +292,7 @@ impl ScenarioRun<'_> {
     }
 
     async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
-        let touched = self.with_retries(async |user, _| user.check_user_objects().await);
+        let touched = self.with_api_retries(async |user, _| user.check_user_objects().await);
         fail_on_mismatch(expectation, touched.await?.into_iter().next())
     }
 
@@ -302,18 +303,18 @@ impl ScenarioRun<'_> {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(broken_expectation(expectation, &what))
+        Err(no_longer_holds_failure(expectation, &what))
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
         let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.per;
-        while self.current_history().acknowledged().next().is_none() {
+        while self.current_history().acknowledged_puts().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
             self.wait_for_next_poll(expectation, deadline, missing.to_owned()).await?;
         }
         let history = self.current_history();
-        let result = self.user.read_back(&history).await?;
-        self.log_timeline(format!(
+        let result = self.user.read_back_writes(&history).await?;
+        self.add_timeline_note(format!(
             "clients: {} acknowledged writes read back, {} lost{}",
             result.found,
             result.lost.len(),
@@ -336,7 +337,7 @@ fn check_status_is_current(observed: &Observation) -> Result<(), String> {
 
 fn check_condition(observed: &Observation, kind: &str, holds: bool) -> Result<(), String> {
     let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
-    match resource.condition(kind) {
+    match resource.condition_status(kind) {
         Some(reported) if reported == holds => Ok(()),
         Some(reported) => Err(format!("the status says {kind}={reported}")),
         None => Err(format!("the status has no True or False value for condition {kind}")),
@@ -352,7 +353,7 @@ fn check_status_mentions(observed: &Observation, text: &str) -> Result<(), Strin
 }
 
 /// Returns the completion time of the last drill (restore test), if it passed.
-pub(super) fn last_passed_drill(observed: &Observation) -> Option<String> {
+pub(super) fn last_passed_drill_time(observed: &Observation) -> Option<String> {
     observed.resource.as_ref()?.drilled.clone()
 }
 
@@ -369,12 +370,12 @@ fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
-pub(super) fn unmet_expectation(expectation: &Expectation, missing: &str) -> RunFailure {
+pub(super) fn never_met_failure(expectation: &Expectation, missing: &str) -> RunFailure {
     let reason = format!("`{expectation}` did not come true: {missing}");
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
-fn broken_expectation(expectation: &Expectation, what: &str) -> RunFailure {
+fn no_longer_holds_failure(expectation: &Expectation, what: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
 }
 

@@ -12,7 +12,7 @@ use std::{
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault, node_zones},
-    targeting::{FaultCircumstance, FaultTarget, FaultTrigger, FaultVictim},
+    targeting::{ClusterStateAtFault, FaultTarget, FaultTrigger, FaultVictim},
     world::{
         World,
         WorldOperationError::{self, CannotDo, Etcd, Kubernetes},
@@ -22,7 +22,7 @@ use chaos::{
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, schedule::InjectedFault};
 use crate::{
     client::User,
-    report::{TimelineKind, Verdict, run::MarkerKind},
+    report::{TimelineEntrySource, Verdict, run::MarkerKind},
     scenario::Cluster,
 };
 
@@ -43,7 +43,7 @@ impl ScenarioRun<'_> {
         self.faults.cancel_all(self.user.elapsed());
         loop {
             self.heal_expired_faults().await?;
-            if self.faults.is_healed() {
+            if self.faults.has_no_active_faults() {
                 return Ok(());
             }
             self.user.sleep_for(API_RETRY_INTERVAL).await;
@@ -83,9 +83,9 @@ impl ScenarioRun<'_> {
     /// Reapplies a network fault between two pods if either pod is replaced, so the operator cannot escape the fault.
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
-        for (fault, before, now) in self.faults.retarget_links(observed) {
-            self.log_entry(
-                TimelineKind::Fault,
+        for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
+            self.add_timeline_entry(
+                TimelineEntrySource::Fault,
                 format!("fault: `{fault}` continues on the new pod ({now})"),
             );
             self.user.heal_fault(&fault, Some(&before)).await?;
@@ -103,7 +103,7 @@ impl ScenarioRun<'_> {
 
     /// Retries `request` on Kubernetes errors until the world's retry timeout. Meanwhile, heals faults as they expire,
     /// because a fault may be causing the errors.
-    pub(super) async fn with_retries<T>(
+    pub(super) async fn with_api_retries<T>(
         &mut self,
         request: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
     ) -> Result<T, RunFailure> {
@@ -154,28 +154,34 @@ impl ScenarioRun<'_> {
         is_required: bool,
     ) -> StepResult {
         let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
-        self.log_entry(TimelineKind::Fault, format!("fault: {fault}{suffix}"));
+        self.add_timeline_entry(TimelineEntrySource::Fault, format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
-        self.faults.record_firing(&fault);
+        self.faults.count_fault_injection(&fault);
         if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
             return Ok(());
         }
-        self.declare_fault_damage(&fault);
+        self.excuse_fault_damage(&fault);
         let cluster = &self.scenario.cluster;
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
-                self.log_timeline(format!("skipped, not supported in this world: {what}"));
+                self.add_timeline_note(format!("skipped, not supported in this world: {what}"));
                 return Ok(());
             }
             Err(failed @ Kubernetes { .. })
                 if !is_required && !self.user.world.patience().is_zero() =>
             {
-                self.log_entry(TimelineKind::Fault, format!("fault not injected: {failed}"));
+                self.add_timeline_entry(
+                    TimelineEntrySource::Fault,
+                    format!("fault not injected: {failed}"),
+                );
                 return Ok(());
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
-                self.log_entry(TimelineKind::Fault, format!("fault: skipped, {failed}"));
-                self.record_missed_fault(&fault);
+                self.add_timeline_entry(
+                    TimelineEntrySource::Fault,
+                    format!("fault: skipped, {failed}"),
+                );
+                self.record_fault_without_target(&fault);
                 return Ok(());
             }
             done => done?,
@@ -193,7 +199,7 @@ impl ScenarioRun<'_> {
     ) -> Result<Vec<FaultVictim>, RunFailure> {
         let zones = match target {
             FaultTarget::Zone => {
-                self.with_retries(async |user, _| node_zones(user.world.kube()).await).await?
+                self.with_api_retries(async |user, _| node_zones(user.world.kube()).await).await?
             }
             _ => BTreeMap::new(),
         };
@@ -201,10 +207,10 @@ impl ScenarioRun<'_> {
         let world = &*self.user.world;
         let choice =
             fault.derive_seed(world.seed(), self.faults.fire_count(fault)).derive("victim").0;
-        let can_hit = |victim: &FaultVictim| can_hit(fault, world, observed, victim);
+        let can_hit = |victim: &FaultVictim| can_inject_into(fault, world, observed, victim);
         let mut victims: Vec<FaultVictim> = match fault.peer() {
-            Some(peer) => target.choose_link(peer, observed, choice).into_iter().collect(),
-            None if target.accepts_any() && !target.is_group() => {
+            Some(peer) => target.choose_victim_pair(peer, observed, choice).into_iter().collect(),
+            None if target.accepts_any_member() && !target.selects_multiple_members() => {
                 let ranked = target.ranked_victims(observed, choice);
                 ranked.into_iter().find(can_hit).into_iter().collect()
             }
@@ -221,8 +227,8 @@ impl ScenarioRun<'_> {
 
     /// Counts the injection for fuzzing coverage, and emits an event that marks it in the run's diagram.
     fn record_fault(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
-        let circumstance = FaultCircumstance::from_observation(self.last.as_ref());
-        let met = format!("{} {}", fault.kind(), circumstance.label());
+        let circumstance = ClusterStateAtFault::from_observation(self.last.as_ref());
+        let met = format!("{} {}", fault.kind_name(), circumstance.label());
         *self.situations.entry(met).or_default() += 1;
         let about =
             if fault.duration().is_some() { MarkerKind::FaultBegins } else { MarkerKind::Fault };
@@ -231,7 +237,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
-    fn declare_fault_damage(&mut self, fault: &Fault) {
+    fn excuse_fault_damage(&mut self, fault: &Fault) {
         if self.scenario.unscripted {
             self.notify_oracles_of_fault(fault);
         }
@@ -239,7 +245,7 @@ impl ScenarioRun<'_> {
             self.destroyed = Some(self.user.elapsed());
         }
         if let Some(damage) = fault.definition().damage {
-            self.monitor.allow_for(damage);
+            self.monitor.tolerate_damage(damage);
         }
     }
 
@@ -252,11 +258,11 @@ impl ScenarioRun<'_> {
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target; existing pods: {there}");
-        self.log_entry(TimelineKind::Fault, format!("fault: {reason}"));
+        self.add_timeline_entry(TimelineEntrySource::Fault, format!("fault: {reason}"));
         if is_required && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
-        self.record_missed_fault(&fault);
+        self.record_fault_without_target(&fault);
         Ok(())
     }
 
@@ -266,11 +272,14 @@ impl ScenarioRun<'_> {
         match self.user.heal_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
             Err(Kubernetes { .. }) if now < lasting.until + self.user.world.patience() => {
-                self.faults.requeue(lasting);
+                self.faults.keep_fault_active(lasting);
             }
             healed => {
                 healed?;
-                self.log_entry(TimelineKind::Fault, format!("fault ended: {fault}"));
+                self.add_timeline_entry(
+                    TimelineEntrySource::Fault,
+                    format!("fault ended: {fault}"),
+                );
                 self.faults.record_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
                 self.emit_marker(MarkerKind::FaultEnds, fault.to_string(), pod);
@@ -282,7 +291,12 @@ impl ScenarioRun<'_> {
 
 /// Whether `fault` can be injected into `victim`. A fault that may pick any member also requires a victim that it would
 /// affect: a running pod or, for node and data-loss faults, a pod that is scheduled on a node.
-fn can_hit(fault: &Fault, world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
+fn can_inject_into(
+    fault: &Fault,
+    world: &dyn World,
+    observed: &Observation,
+    victim: &FaultVictim,
+) -> bool {
     let definition = fault.definition();
     let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {
         !victim.node.is_empty()

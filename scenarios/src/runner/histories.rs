@@ -5,7 +5,7 @@ use chaos::{
         CheckResults, History, HistorySummary, UndecidedCheck, linearizable::SearchBudget,
         watch_delivery,
     },
-    traffic::AllowedRemovals,
+    traffic::AllowedKeyRemovals,
 };
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult};
@@ -17,7 +17,7 @@ use crate::{
 /// The results of checking finished client histories (logs of etcd requests), and the settings for those checks.
 pub(super) struct CompletedHistories {
     /// Whether clients may delete keys and attach leases to them in this run.
-    pub(super) removals: AllowedRemovals,
+    pub(super) removals: AllowedKeyRemovals,
     /// The completed histories, if the request set `keep_histories`.
     pub(super) kept: Option<Vec<History>>,
     budget: SearchBudget,
@@ -44,21 +44,21 @@ impl CompletedHistories {
 /// Decides whether test clients may delete keys and use leases. Deletes are off if the scenario verifies a
 /// point-in-time restore, because that check treats a missing key as data loss. Leases are off if the run may restore
 /// to a point in time, because leased keys may expire soon after the restore.
-fn allowed_removals(request: &RunRequest) -> AllowedRemovals {
+fn allowed_removals(request: &RunRequest) -> AllowedKeyRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
         scenario.steps.iter().any(|it| it.instructions.contains(&instruction))
     };
     let compares_later = has(Instruction::Expect(Expectation::MomentReadable))
         || scenario.finally.contains(&Expectation::MomentReadable);
-    let may_note = request.soak.is_some() || has(RECORD_RESTORE_TARGET.once());
-    AllowedRemovals { deletes: !compares_later, leases: !may_note }
+    let may_note = request.soak.is_some() || has(RECORD_RESTORE_TARGET.to_instruction());
+    AllowedKeyRemovals { deletes: !compares_later, leases: !may_note }
 }
 
 impl ScenarioRun<'_> {
     /// Runs every check on a client history, including that the watch client received its writes.
     pub(super) fn verify_history(&self, history: &History) -> CheckResults {
-        let mut findings = history.verify(self.ended_histories.budget);
+        let mut findings = history.check_with_budget(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
             let watched =
                 watch_delivery::verify(history, &watcher.received_writes(), self.user.elapsed());
@@ -87,7 +87,7 @@ impl ScenarioRun<'_> {
         let is_behind = || {
             watch_delivery::is_watcher_behind(&traffic.history(), &watcher.received_writes(), until)
         };
-        while is_behind() && self.user.elapsed() < until + watch_delivery::DELIVERY_TIMEOUT {
+        while is_behind() && self.user.elapsed() < until + watch_delivery::WATCH_DELIVERY_TIMEOUT {
             self.user.sleep_for(OBSERVE_INTERVAL).await;
         }
     }

@@ -25,20 +25,20 @@ use chaos::{
     world::{CallCounts, WorldOperationError},
 };
 
-use self::{expect::last_passed_drill, schedule::FaultSchedule};
+use self::{expect::last_passed_drill_time, schedule::FaultSchedule};
 pub use crate::compat::runner::*;
 pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
     report::{
-        CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, TimelineKind,
+        CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, TimelineEntrySource,
         UntestedFault, Verdict,
-        run::{ClusterSnapshot, Marker, MarkerKind, RunRequest, SoakConfig},
+        run::{ClusterSnapshot, DiagramMarker, MarkerKind, RunRequest, SoakConfig},
     },
     scenario::{
         Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
         actions::{DataEffect, external::CREATE_USER_OBJECT},
-        slot::Value,
+        slot::SlotValue,
     },
 };
 
@@ -91,7 +91,7 @@ pub async fn run_request(
     emit: &mut dyn FnMut(RunEvent),
 ) -> RunOutcome {
     let (scenario, soak) = (&request.scenario, request.soak.as_ref());
-    *user.writes_much.lock() = scenario.writes_much();
+    *user.writes_much.lock() = scenario.needs_large_quota();
     let mut run = ScenarioRun {
         user,
         scenario,
@@ -119,7 +119,7 @@ pub async fn run_request(
         largest_database: 0,
         has_converged: false,
         highest_revision: 0,
-        findings: adapter_notes::AdapterFindings::default(),
+        findings: adapter_notes::ThirdPartyOperatorFindings::default(),
         went_back: 0,
         situations: BTreeMap::new(),
         called: CallCounts::default(),
@@ -199,7 +199,7 @@ struct ScenarioRun<'a> {
     has_converged: bool,
     /// The highest revision that clients have seen for this cluster's data.
     highest_revision: i64,
-    findings: adapter_notes::AdapterFindings,
+    findings: adapter_notes::ThirdPartyOperatorFindings,
     /// How many changes of the etcd cluster ID the checks accept. Each restore allows one more.
     went_back: u32,
     situations: BTreeMap<String, u64>,
@@ -217,7 +217,7 @@ struct ScenarioRun<'a> {
 impl ScenarioRun<'_> {
     async fn run_all_steps(&mut self) -> StepResult {
         for own in &self.scenario.surroundings.own {
-            let values = [Value::Kind(own.kind), Value::Text(own.name.clone())];
+            let values = [SlotValue::Kind(own.kind), SlotValue::Text(own.name.clone())];
             self.perform_user_action(&CREATE_USER_OBJECT.to_user_action(values)).await?;
         }
         for (index, step) in self.scenario.steps.iter().enumerate() {
@@ -239,7 +239,11 @@ impl ScenarioRun<'_> {
             began,
             took: self.user.elapsed() - began,
             wall: Duration::ZERO,
-            calls: self.user.world.calls().map(|now| now.since(&calls.unwrap_or_default())),
+            calls: self
+                .user
+                .world
+                .calls()
+                .map(|now| now.increase_since(&calls.unwrap_or_default())),
             timeline: std::mem::take(&mut self.timeline),
             failed: result.as_ref().err().map(|stopped| stopped.reason.clone()),
         };
@@ -265,7 +269,7 @@ impl ScenarioRun<'_> {
                 self.heal_all_faults().await
             }
             Action::Wait(span) => {
-                self.log_entry(TimelineKind::User, format!("user: {action}"));
+                self.add_timeline_entry(TimelineEntrySource::User, format!("user: {action}"));
                 let end = self.user.elapsed() + span.duration();
                 while self.user.elapsed() < end {
                     self.advance_time(end - self.user.elapsed()).await?;
@@ -280,7 +284,7 @@ impl ScenarioRun<'_> {
 
     /// Performs a user action. If it deletes or restores the cluster's data, also stops or restarts the test clients.
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
-        self.log_entry(TimelineKind::User, format!("user: {action}"));
+        self.add_timeline_entry(TimelineEntrySource::User, format!("user: {action}"));
         self.emit_marker(MarkerKind::User, action.to_string(), None);
         if self.scenario.unscripted {
             return self.try_user_action(action).await;
@@ -296,7 +300,7 @@ impl ScenarioRun<'_> {
             }
             _ => {}
         }
-        self.with_retries(async |user, cluster| (action.row.act)(user, cluster, action).await)
+        self.with_api_retries(async |user, cluster| (action.row.act)(user, cluster, action).await)
             .await?;
         match action.row.data {
             DataEffect::Moves => self.record_resize(),
@@ -370,17 +374,17 @@ impl ScenarioRun<'_> {
             self.handle_operator_exit(reason)?;
         }
         let mut observed =
-            self.with_retries(async |user, cluster| user.observe(cluster).await).await?;
+            self.with_api_retries(async |user, cluster| user.observe(cluster).await).await?;
         observed.deleted = self.deleted;
         observed.destroyed = self.destroyed;
         observed.resized = self.resized;
         observed.went_back = self.went_back;
-        let split_brains = self.split_brain.filter_member_lists(&mut observed);
+        let split_brains = self.split_brain.hide_split_brain_member_lists(&mut observed);
         self.log_changes(&observed, split_brains);
-        let databases = observed.members().map(|member| member.database);
+        let databases = observed.member_statuses().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
-        let made = calls.as_ref().map(|now| now.since(&self.called));
+        let made = calls.as_ref().map(|now| now.increase_since(&self.called));
         let snapshot = ClusterSnapshot::from_observation(&observed, made.as_ref());
         self.called = calls.unwrap_or_default();
         (self.emit)(RunEvent::Looked(Box::new(snapshot)));
@@ -393,7 +397,7 @@ impl ScenarioRun<'_> {
             self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
             self.log_timeline_at(
                 observed.at,
-                TimelineKind::Violation,
+                TimelineEntrySource::Violation,
                 format!("VIOLATION {violation}"),
             );
         }
@@ -412,43 +416,43 @@ impl ScenarioRun<'_> {
             {
                 Err(RunFailure::new(Verdict::Safety, first.to_string()))
             }
-            _ => self.follow_advice().await,
+            _ => self.run_recommended_command().await,
         }
     }
 
     fn emit_marker(&mut self, about: MarkerKind, what: String, whom: Option<String>) {
         let at = self.user.elapsed();
-        (self.emit)(RunEvent::Marked(Marker { at, about, what, whom }));
+        (self.emit)(RunEvent::Marked(DiagramMarker { at, about, what, whom }));
     }
 
     /// Adds the changes since the last observation to the timeline. Also counts a restore test that has just passed.
     fn log_changes(&mut self, observed: &Observation, split_brains: Vec<String>) {
-        let changes = timeline::describe_changes(self.last.as_ref(), observed);
-        let split_brains = split_brains.into_iter().map(|what| (TimelineKind::Other, what));
+        let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
+        let split_brains = split_brains.into_iter().map(|what| (TimelineEntrySource::Other, what));
         for (kind, what) in changes.into_iter().chain(split_brains) {
             self.log_timeline_at(observed.at, kind, what);
         }
         let (before, now) =
-            (self.last.as_ref().and_then(last_passed_drill), last_passed_drill(observed));
+            (self.last.as_ref().and_then(last_passed_drill_time), last_passed_drill_time(observed));
         if now.is_some() && now != before {
             self.drills += 1;
             self.log_timeline_at(
                 observed.at,
-                TimelineKind::Status,
+                TimelineEntrySource::Status,
                 "status: a drill has passed".to_owned(),
             );
         }
     }
 
-    fn log_timeline(&mut self, what: String) {
-        self.log_entry(TimelineKind::Other, what);
+    fn add_timeline_note(&mut self, what: String) {
+        self.add_timeline_entry(TimelineEntrySource::Other, what);
     }
 
-    fn log_entry(&mut self, kind: TimelineKind, what: String) {
+    fn add_timeline_entry(&mut self, kind: TimelineEntrySource, what: String) {
         self.log_timeline_at(self.user.elapsed(), kind, what);
     }
 
-    fn log_timeline_at(&mut self, at: Duration, kind: TimelineKind, what: String) {
+    fn log_timeline_at(&mut self, at: Duration, kind: TimelineEntrySource, what: String) {
         let entry = TimelineEntry { at, what, kind };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));
@@ -484,7 +488,7 @@ impl ScenarioRun<'_> {
         };
         // A real cluster outlives the run, so remove all faults.
         if let Err(stopped) = self.heal_all_faults().await {
-            self.log_timeline(format!("failed to heal faults: {}", stopped.reason));
+            self.add_timeline_note(format!("failed to heal faults: {}", stopped.reason));
         }
         if ended.is_err() {
             self.read_back_after_failure().await;
@@ -495,14 +499,14 @@ impl ScenarioRun<'_> {
         let violations = self.violations();
         let seen_before = self.monitor.violations();
         for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
-            (self.emit)(RunEvent::Marked(Marker {
+            (self.emit)(RunEvent::Marked(DiagramMarker {
                 at: violation.at,
                 about: MarkerKind::Violation,
                 what: violation.to_string(),
                 whom: None,
             }));
         }
-        self.situations.extend(self.user.situation_counts());
+        self.situations.extend(self.user.coverage_target_hit_counts());
         let has_failed = !violations.is_empty() || ended.is_err();
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
         let remarks = self.adapter_notes(&ended).await;
@@ -524,7 +528,7 @@ impl ScenarioRun<'_> {
             said,
             remarks,
             situations: self.situations,
-            object_counts: self.user.object_counts(),
+            object_counts: self.user.object_create_delete_counts(),
             untested,
             took: self.user.elapsed(),
         }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use chaos::{
     Observation,
     faults::{Fault, FaultLocation, ScheduledFault},
-    targeting::{FaultTrigger, FaultVictim, TriggerSituation},
+    targeting::{AwaitedClusterState, FaultTrigger, FaultVictim},
 };
 
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ enum DueCondition {
     At(Duration),
     /// An endlessly repeating fault that has fired before is due again at this time.
     Again(Duration),
-    When(TriggerSituation),
+    When(AwaitedClusterState),
     /// The fault was due but no member matched its target. It is retried each time the cluster is observed.
     Postponed,
 }
@@ -33,7 +33,9 @@ impl DueCondition {
     fn is_met(self, now: Duration, observed: Option<&Observation>) -> bool {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
-            Self::When(situation) => observed.is_some_and(|observed| situation.holds_in(observed)),
+            Self::When(situation) => {
+                observed.is_some_and(|observed| situation.is_present_in(observed))
+            }
             Self::Postponed => true,
         }
     }
@@ -71,13 +73,13 @@ impl FaultSchedule {
         }
     }
 
-    pub fn record_firing(&mut self, fault: &Fault) {
-        *self.fired.entry(fault.kind()).or_default() += 1;
+    pub fn count_fault_injection(&mut self, fault: &Fault) {
+        *self.fired.entry(fault.kind_name()).or_default() += 1;
     }
 
     #[must_use]
     pub fn fire_count(&self, fault: &Fault) -> u64 {
-        self.fired.get(&fault.kind()).copied().unwrap_or_default()
+        self.fired.get(&fault.kind_name()).copied().unwrap_or_default()
     }
 
     /// Returns the next time at which a timed fault starts or an active one ends.
@@ -140,19 +142,19 @@ impl FaultSchedule {
 
     /// Updates each network fault between two pods if either pod has been replaced. Returns `(fault, old pods, new
     /// pods)` for each updated fault.
-    pub fn retarget_links(
+    pub fn follow_replaced_pods(
         &mut self,
         observed: &Observation,
     ) -> Vec<(Fault, FaultVictim, FaultVictim)> {
         let moved = self.lasting.iter_mut().filter_map(|it| {
             let ends = it.victim.as_mut().filter(|victim| victim.peer.is_some())?;
-            let now = ends.current_pod(observed).filter(|now| now != ends)?;
+            let now = ends.with_current_pods(observed).filter(|now| now != ends)?;
             Some((it.fault, std::mem::replace(ends, now.clone()), now))
         });
         moved.collect()
     }
 
-    pub fn requeue(&mut self, lasting: InjectedFault) {
+    pub fn keep_fault_active(&mut self, lasting: InjectedFault) {
         self.lasting.push(lasting);
     }
 
@@ -190,11 +192,11 @@ impl FaultSchedule {
     /// Returns the largest client traffic multiplier of any active fault, or 1.
     #[must_use]
     pub fn traffic_multiplier(&self) -> u32 {
-        self.lasting.iter().filter_map(|it| it.fault.factor()).max().unwrap_or(1)
+        self.lasting.iter().filter_map(|it| it.fault.traffic_factor()).max().unwrap_or(1)
     }
 
     #[must_use]
-    pub fn is_healed(&self) -> bool {
+    pub fn has_no_active_faults(&self) -> bool {
         self.lasting.is_empty()
     }
 
@@ -244,7 +246,7 @@ mod tests {
 
     fn pause_fault(for_s: u64) -> Fault {
         let span = Span::from_millis(for_s * 1000).expect("a span");
-        Fault::from_name("pause").expect("a fault").lasting(span)
+        Fault::from_name("pause").expect("a fault").with_duration(span)
     }
 
     fn victim(uid: &str) -> Option<FaultVictim> {
@@ -267,7 +269,7 @@ mod tests {
         assert!(schedule.faults_younger_than(seconds(3), seconds(3)).is_empty());
         assert!(schedule.take_expired(seconds(14)).is_empty());
         assert_eq!(schedule.take_expired(seconds(15)).len(), 1);
-        assert!(schedule.is_healed());
+        assert!(schedule.has_no_active_faults());
     }
 
     #[test]

@@ -85,11 +85,11 @@ impl ScenarioRun<'_> {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
         }
         self.ended_histories.fail_if_undecided()?;
-        if let Err(why) = self.user.delete_history_keys(self.histories).await {
-            self.log_timeline(format!("failed to delete the previous history's keys: {why}"));
+        if let Err(why) = self.user.delete_keys_of_client_history(self.histories).await {
+            self.add_timeline_note(format!("failed to delete the previous history's keys: {why}"));
         }
-        if let Err(why) = self.user.compact().await {
-            self.log_timeline(format!("failed to compact etcd: {why}"));
+        if let Err(why) = self.user.compact_etcd().await {
+            self.add_timeline_note(format!("failed to compact etcd: {why}"));
         }
         self.start_new_history();
         let progress = SoakProgress {

@@ -21,7 +21,10 @@ pub(super) struct SplitBrainDetector {
 impl SplitBrainDetector {
     /// Removes the member lists of split-brain members from `observed`. Returns a timeline message for each newly detected
     /// one.
-    pub(super) fn filter_member_lists(&mut self, observed: &mut Observation) -> Vec<String> {
+    pub(super) fn hide_split_brain_member_lists(
+        &mut self,
+        observed: &mut Observation,
+    ) -> Vec<String> {
         let of = observed.resource.as_ref().map(|it| &it.uid);
         if self.of.as_ref() != of {
             *self = Self { of: of.cloned(), ..Self::default() };
@@ -68,7 +71,7 @@ mod tests {
                 Some(MemberStatus { id: 1, leader: 1, applied, list, ..MemberStatus::default() });
             let pods = vec![ObservedPod { uid: uid.to_owned(), member, ..ObservedPod::default() }];
             let mut observed = Observation { pods, ..Observation::default() };
-            second.filter_member_lists(&mut observed);
+            second.hide_split_brain_member_lists(&mut observed);
             observed.newest_member_list().is_some()
         })
     }

@@ -11,7 +11,7 @@ const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const MAX_REPORTED_EVENTS: usize = 3;
 
-pub(super) fn unhealthy_conditions(conditions: &[Condition]) -> Vec<String> {
+pub(super) fn format_unhealthy_conditions(conditions: &[Condition]) -> Vec<String> {
     format_conditions(conditions.iter().filter(|it| !it.is_healthy()))
 }
 
@@ -60,7 +60,7 @@ impl ScenarioRun<'_> {
             return summary.clone();
         }
         let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
-        let conditions = unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
+        let conditions = format_unhealthy_conditions(resource.map_or(&[], |it| &it.conditions));
         let conditions = conditions.into_iter().map(|it| format!("status: {it}"));
         let mut summary: Vec<String> = conditions.collect();
         let warnings = self.warning_events().await;
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn merges_equal_conditions_and_omits_healthy_ones() {
-        let summary = unhealthy_conditions(&[
+        let summary = format_unhealthy_conditions(&[
             condition("Available", true, "QuorumHealthy"),
             condition("Ready", false, "InvalidSpec"),
             condition("Progressing", false, "UpToDate"),

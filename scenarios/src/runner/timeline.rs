@@ -9,11 +9,14 @@ use chaos::{
 };
 
 use super::status_summary;
-use crate::report::TimelineKind::{self, Operator, Other, Status};
+use crate::report::TimelineEntrySource::{self, Operator, Other, Status};
 
-type LogLine = (TimelineKind, String);
+type TimelineMessage = (TimelineEntrySource, String);
 
-pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) -> Vec<LogLine> {
+pub(super) fn describe_observation_changes(
+    before: Option<&Observation>,
+    now: &Observation,
+) -> Vec<TimelineMessage> {
     let nothing = Observation::default();
     let before = before.unwrap_or(&nothing);
     let mut lines = Vec::new();
@@ -28,7 +31,7 @@ pub(super) fn describe_changes(before: Option<&Observation>, now: &Observation) 
 fn describe_resource_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    lines: &mut Vec<LogLine>,
+    lines: &mut Vec<TimelineMessage>,
 ) {
     match (before, now) {
         (Some(_), None) => lines.push((Other, "the EtcdCluster is gone".to_owned())),
@@ -51,7 +54,11 @@ fn describe_resource_changes(
     }
 }
 
-fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Vec<LogLine>) {
+fn describe_pod_changes(
+    before: &[ObservedPod],
+    now: &[ObservedPod],
+    lines: &mut Vec<TimelineMessage>,
+) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
         lines.push((Other, format!("pod {} is gone", pod.name)));
     }
@@ -73,7 +80,11 @@ fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Vec<LogLine>) {
+fn describe_member_removals(
+    before: &Observation,
+    now: &Observation,
+    lines: &mut Vec<TimelineMessage>,
+) {
     for call in &now.destructive_calls {
         let CallEffect::RemovesMember(id) = call.act else { continue };
         let name = members_by_id(before)
@@ -83,7 +94,11 @@ fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut
     }
 }
 
-fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Vec<LogLine>) {
+fn describe_membership_changes(
+    before: &Observation,
+    now: &Observation,
+    lines: &mut Vec<TimelineMessage>,
+) {
     let applied =
         |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
@@ -128,9 +143,13 @@ fn display_name(member: &ListedMember, observed: &Observation) -> String {
     }
 }
 
-fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Vec<LogLine>) {
+fn describe_leader_change(
+    before: &Observation,
+    now: &Observation,
+    lines: &mut Vec<TimelineMessage>,
+) {
     let of = |observed: &Observation| {
-        let newest = observed.members().max_by_key(|member| member.applied)?;
+        let newest = observed.member_statuses().max_by_key(|member| member.applied)?;
         Some(newest.leader)
     };
     let (known, leader) = (of(before), of(now));
@@ -171,7 +190,7 @@ mod tests {
     }
 
     fn messages(before: &Observation, now: &Observation) -> Vec<String> {
-        describe_changes(Some(before), now).into_iter().map(|(_, what)| what).collect()
+        describe_observation_changes(Some(before), now).into_iter().map(|(_, what)| what).collect()
     }
 
     #[test]
@@ -197,7 +216,7 @@ mod tests {
 
     #[test]
     fn first_observation_describes_initial_state() {
-        let first = describe_changes(None, &observation(&[(1, "demo-0", false)], 1));
+        let first = describe_observation_changes(None, &observation(&[(1, "demo-0", false)], 1));
         assert!(first.contains(&(Other, "pod demo-0 is created".to_owned())), "{first:?}");
         assert!(first.contains(&(Other, "etcd: demo-0 leads".to_owned())), "{first:?}");
     }

@@ -44,31 +44,31 @@ impl ScenarioRun<'_> {
     pub(super) fn record_cancelled_faults(&mut self) {
         let young = self.faults.faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
         self.unchecked_faults.retain(|fault| !young.contains(fault));
-        self.record_untested(self.faults.pending_faults(), UntestedReason::CalledOff);
-        self.record_untested(young, UntestedReason::LastedNoTime);
+        self.record_untested_faults(self.faults.pending_faults(), UntestedReason::CalledOff);
+        self.record_untested_faults(young, UntestedReason::LastedNoTime);
     }
 
     /// Marks as untested a fault that found no member to hit. Skipped in long soak runs, to limit memory use.
-    pub(super) fn record_missed_fault(&mut self, fault: &Fault) {
+    pub(super) fn record_fault_without_target(&mut self, fault: &Fault) {
         if !self.skips_unsupported {
-            self.record_untested(vec![fault.to_string()], UntestedReason::HitNobody);
+            self.record_untested_faults(vec![fault.to_string()], UntestedReason::HitNobody);
         }
     }
 
     pub(super) fn record_skipped_line(&mut self, line: &impl ToString, why: &str) {
-        self.log_timeline(format!("skipped `{}`: {why}", line.to_string()));
-        self.record_untested(vec![line.to_string()], UntestedReason::Skipped);
+        self.add_timeline_note(format!("skipped `{}`: {why}", line.to_string()));
+        self.record_untested_faults(vec![line.to_string()], UntestedReason::Skipped);
     }
 
     /// Returns the faults that never triggered or were never checked. Call at the end of a passing run.
     pub(super) fn take_untested_faults(&mut self) -> Vec<UntestedFault> {
-        self.record_untested(self.faults.pending_faults(), UntestedReason::RunWasOver);
+        self.record_untested_faults(self.faults.pending_faults(), UntestedReason::RunWasOver);
         let unchecked_faults = std::mem::take(&mut self.unchecked_faults);
-        self.record_untested(unchecked_faults, UntestedReason::NothingExpected);
+        self.record_untested_faults(unchecked_faults, UntestedReason::NothingExpected);
         std::mem::take(&mut self.untested)
     }
 
-    fn record_untested(&mut self, faults: Vec<String>, why: UntestedReason) {
+    fn record_untested_faults(&mut self, faults: Vec<String>, why: UntestedReason) {
         for untested in faults.into_iter().map(|fault| UntestedFault { fault, why }) {
             if !self.untested.contains(&untested) {
                 self.untested.push(untested);

@@ -97,7 +97,7 @@ pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// Rewrites a scenario line into the older syntax that the parser still accepts. Returns `None` if there is none.
-pub(crate) fn older_wording(sentence: &str) -> Option<String> {
+pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
     let matches = aliases()
         .filter_map(|(form, alias)| Some((form.len(), rewrite_as_alias(sentence, form, alias)?)));
     // A slot matches any text, so the longest pattern is the right one.

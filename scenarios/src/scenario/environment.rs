@@ -45,7 +45,7 @@ impl Default for Environment {
 
 /// One [`Environment`] setting, written as one line in the scenario header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Setting {
+pub enum EnvironmentSetting {
     KubernetesSlowdown(u32),
     DnsCache(Span),
     Latency(Span),
@@ -58,39 +58,39 @@ pub enum Setting {
 
 impl Environment {
     /// The settings that differ from the default, in the order in which they are printed.
-    pub fn settings(&self) -> impl Iterator<Item = Setting> + use<> {
+    pub fn settings(&self) -> impl Iterator<Item = EnvironmentSetting> + use<> {
         let slowdown = self.kubernetes_slowdown;
         let settings = [
-            (self.nodes != DEFAULT_NODE_COUNT).then_some(Setting::Nodes(self.nodes)),
-            self.tainted.then_some(Setting::Tainted),
-            self.clock_skew.map(Setting::ClockSkew),
-            (slowdown > 1).then_some(Setting::KubernetesSlowdown(slowdown)),
-            self.dns_cache.map(Setting::DnsCache),
-            self.latency.map(Setting::Latency),
-            self.snapshot_transfer.map(Setting::SnapshotTransfer),
-            self.two_operators.then_some(Setting::TwoOperators),
+            (self.nodes != DEFAULT_NODE_COUNT).then_some(EnvironmentSetting::Nodes(self.nodes)),
+            self.tainted.then_some(EnvironmentSetting::Tainted),
+            self.clock_skew.map(EnvironmentSetting::ClockSkew),
+            (slowdown > 1).then_some(EnvironmentSetting::KubernetesSlowdown(slowdown)),
+            self.dns_cache.map(EnvironmentSetting::DnsCache),
+            self.latency.map(EnvironmentSetting::Latency),
+            self.snapshot_transfer.map(EnvironmentSetting::SnapshotTransfer),
+            self.two_operators.then_some(EnvironmentSetting::TwoOperators),
         ];
         settings.into_iter().flatten()
     }
 
     /// Applies a setting. Returns the earlier setting that it replaces, if any.
-    pub(super) fn set(&mut self, setting: Setting) -> Option<Setting> {
+    pub(super) fn set(&mut self, setting: EnvironmentSetting) -> Option<EnvironmentSetting> {
         let replaced = self.settings().find(|it| discriminant(it) == discriminant(&setting));
         match setting {
-            Setting::KubernetesSlowdown(factor) => self.kubernetes_slowdown = factor,
-            Setting::DnsCache(span) => self.dns_cache = Some(span),
-            Setting::Latency(span) => self.latency = Some(span),
-            Setting::Nodes(count) => self.nodes = count,
-            Setting::Tainted => self.tainted = true,
-            Setting::ClockSkew(span) => self.clock_skew = Some(span),
-            Setting::SnapshotTransfer(span) => self.snapshot_transfer = Some(span),
-            Setting::TwoOperators => self.two_operators = true,
+            EnvironmentSetting::KubernetesSlowdown(factor) => self.kubernetes_slowdown = factor,
+            EnvironmentSetting::DnsCache(span) => self.dns_cache = Some(span),
+            EnvironmentSetting::Latency(span) => self.latency = Some(span),
+            EnvironmentSetting::Nodes(count) => self.nodes = count,
+            EnvironmentSetting::Tainted => self.tainted = true,
+            EnvironmentSetting::ClockSkew(span) => self.clock_skew = Some(span),
+            EnvironmentSetting::SnapshotTransfer(span) => self.snapshot_transfer = Some(span),
+            EnvironmentSetting::TwoOperators => self.two_operators = true,
         }
         replaced
     }
 }
 
-impl fmt::Display for Setting {
+impl fmt::Display for EnvironmentSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::KubernetesSlowdown(factor) => write!(f, "Kubernetes is {factor} times slower"),

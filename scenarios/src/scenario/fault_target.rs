@@ -10,17 +10,17 @@ use super::{
     actions::cluster::{CREATE, SCALE},
     lexer::Word,
     slot,
-    state::ensure,
+    state::require_or_error,
 };
 
 /// Rejects faults whose target cannot exist at that line of the scenario, such as member 5 of a three-member cluster.
-pub(super) struct TargetValidator {
+pub(super) struct FaultTargetValidator {
     /// The most member pods that can exist at this line. `None` once an action or fault may have added more.
     pub(super) pods: Option<u32>,
     pub(super) has_zones: bool,
 }
 
-impl TargetValidator {
+impl FaultTargetValidator {
     /// Checks that the target of a fault instruction can exist. Also updates the maximum possible number of pods.
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
@@ -31,7 +31,7 @@ impl TargetValidator {
             }
             Instruction::Do(Action::User(_)) => self.pods = None,
             Instruction::Do(Action::Strike(scheduled)) => {
-                self.check_fault(scheduled)?;
+                self.check_fault_target_and_rate(scheduled)?;
                 self.pods = None;
             }
             _ => {}
@@ -39,17 +39,22 @@ impl TargetValidator {
         Ok(())
     }
 
-    fn check_fault(&self, scheduled: &ScheduledFault) -> Result<(), String> {
+    fn check_fault_target_and_rate(&self, scheduled: &ScheduledFault) -> Result<(), String> {
         let ScheduledFault { trigger, fault } = scheduled;
         let is_too_fast = matches!(trigger, FaultTrigger::Every(span, _) if *span < Span::SECOND);
         let why = "a fault can repeat at most once per second: use `every 1s` or longer";
-        ensure(!is_too_fast, why)?;
+        require_or_error(!is_too_fast, why)?;
         if let Some((one, other)) = fault.target().zip(fault.peer()) {
             let is_the_same =
                 one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
             let why =
                 "a link must connect two different members, such as `the leader and a follower`";
-            ensure(!is_the_same && !one.is_group() && !other.is_group(), why)?;
+            require_or_error(
+                !is_the_same
+                    && !one.selects_multiple_members()
+                    && !other.selects_multiple_members(),
+                why,
+            )?;
         }
         let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
         fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {
@@ -68,7 +73,7 @@ impl TargetValidator {
 }
 
 /// Returns an error message if a fault line names a pod of another cluster.
-pub(super) fn foreign_pod_error(words: &[Word], cluster: &str) -> Option<String> {
+pub(super) fn wrong_cluster_pod_error(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::parse_pod_name);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
     Some(format!(

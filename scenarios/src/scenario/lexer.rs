@@ -1,6 +1,6 @@
 //! Splits a scenario line into words. Each word keeps its column so that errors can point at it.
 
-use chaos::text::{is_blank, to_ascii_quote};
+use chaos::text::{is_whitespace_or_zero_width, to_ascii_quote};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
@@ -37,12 +37,12 @@ pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
     while at < chars.len() {
         let end = match chars[at] {
             '#' => break,
-            c if is_blank(c) => {
+            c if is_whitespace_or_zero_width(c) => {
                 at += 1;
                 continue;
             }
-            c if is_quote(c) => closing_quote(&chars, at)? + 1,
-            '{' => closing_brace(&chars, at)? + 1,
+            c if is_quote(c) => find_closing_quote(&chars, at)? + 1,
+            '{' => find_closing_brace(&chars, at)? + 1,
             ':' | ',' => at + 1,
             _ => unquoted_word_end(&chars, at),
         };
@@ -52,7 +52,7 @@ pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
     Ok(words)
 }
 
-fn closing_quote(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
+fn find_closing_quote(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
     let unclosed = UnclosedDelimiter { column: open + 1, length: chars.len() - open };
     let after = open + 1;
     // Curly quotes may appear inside straight quotes.
@@ -64,7 +64,7 @@ fn closing_quote(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter
 }
 
 /// Returns the index of the brace that closes a flow-style YAML mapping, ignoring braces in quoted strings.
-fn closing_brace(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
+fn find_closing_brace(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
     let (mut depth, mut quote, mut previous) = (0, None, '{');
     let mut rest = chars.iter().map(|c| to_ascii_quote(*c).unwrap_or(*c)).enumerate().skip(open);
     while let Some((at, c)) = rest.next() {
@@ -78,13 +78,14 @@ fn closing_brace(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter
             (None, '}') => depth -= 1,
             _ => {}
         }
-        previous = if is_blank(c) { previous } else { c };
+        previous = if is_whitespace_or_zero_width(c) { previous } else { c };
     }
     Err(UnclosedDelimiter { column: open + 1, length: chars.len() - open })
 }
 
 fn unquoted_word_end(chars: &[char], start: usize) -> usize {
-    let ends = |c: &char| is_blank(*c) || is_quote(*c) || matches!(c, ':' | ',' | '#');
+    let ends =
+        |c: &char| is_whitespace_or_zero_width(*c) || is_quote(*c) || matches!(c, ':' | ',' | '#');
     let end = chars[start..].iter().position(ends).map_or(chars.len(), |found| start + found);
     let digits = chars[start..end].iter().take_while(|c| c.is_ascii_digit());
     let unit = start + digits.count();
@@ -102,7 +103,7 @@ fn extract_word(chars: &[char], start: usize, end: usize) -> Word {
     let inside = if quoted { start + 1..end - 1 } else { start..end };
     let plain = |c: &char| match to_ascii_quote(*c) {
         _ if quoted => *c,
-        None if is_blank(*c) => ' ',
+        None if is_whitespace_or_zero_width(*c) => ' ',
         quote => quote.unwrap_or(*c),
     };
     let text = chars[inside].iter().map(plain).collect();

@@ -4,13 +4,15 @@ use super::{
     Action,
     lexer::Word,
     sentence::{FileSection, Sentence, Statement, alias_sentences, canonical_sentences},
-    slot::{Value, describe, parse_value, word_count},
+    slot::{
+        SlotValue, describe_expected_value, parse_placeholder_value, words_in_placeholder_value,
+    },
 };
 pub use crate::compat::scenario_matching::*;
 
 /// Describes why a line matches no sentence pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mismatch {
+pub struct SentenceMismatch {
     /// Index of the first word that no pattern accepts, or the word count if the line ends too early.
     pub at: usize,
     /// Descriptions of what is valid at that position.
@@ -26,7 +28,7 @@ pub struct Mismatch {
 /// # Errors
 ///
 /// When the line matches no pattern that is allowed at `place`.
-pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, Mismatch> {
+pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, SentenceMismatch> {
     match_sentence_or_alias(words, |sentence| sentence.places.contains(&place))
 }
 
@@ -34,7 +36,7 @@ pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, 
 fn match_sentence_or_alias(
     words: &[Word],
     is_allowed: impl Fn(&Sentence) -> bool,
-) -> Result<Statement, Mismatch> {
+) -> Result<Statement, SentenceMismatch> {
     let allowed = canonical_sentences().filter(|it| is_allowed(it));
     let aliases = alias_sentences().filter(|it| is_allowed(it));
     match_first_sentence(words, allowed).or_else(|canonical| {
@@ -50,8 +52,9 @@ fn match_sentence_or_alias(
 fn match_first_sentence(
     words: &[Word],
     sentences: impl Iterator<Item = &'static Sentence>,
-) -> Result<Statement, Mismatch> {
-    let mut best = Mismatch { at: 0, expected: Vec::new(), literals: Vec::new(), reason: None };
+) -> Result<Statement, SentenceMismatch> {
+    let mut best =
+        SentenceMismatch { at: 0, expected: Vec::new(), literals: Vec::new(), reason: None };
     for sentence in sentences {
         match match_sentence(words, sentence) {
             Ok(values) => {
@@ -59,14 +62,17 @@ fn match_first_sentence(
                     return Ok(statement);
                 }
             }
-            Err(mismatch) => best = furthest_mismatch(best, mismatch),
+            Err(mismatch) => best = later_or_merged_mismatch(best, mismatch),
         }
     }
     Err(best)
 }
 
 /// Returns the parse error that occurs later in the line. Errors at the same word are merged into one.
-fn furthest_mismatch(mut best: Mismatch, other: Mismatch) -> Mismatch {
+fn later_or_merged_mismatch(
+    mut best: SentenceMismatch,
+    other: SentenceMismatch,
+) -> SentenceMismatch {
     match other.at.cmp(&best.at) {
         std::cmp::Ordering::Less => best,
         std::cmp::Ordering::Greater => other,
@@ -88,7 +94,10 @@ pub fn matching_prefix_len(words: &[Word], sentence: &'static Sentence) -> usize
     match_sentence(words, sentence).map_or_else(|mismatch| mismatch.at, |_| words.len())
 }
 
-fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Value>, Mismatch> {
+fn match_sentence(
+    words: &[Word],
+    sentence: &'static Sentence,
+) -> Result<Vec<SlotValue>, SentenceMismatch> {
     let mut values = Vec::new();
     let mut at = 0;
     for part in sentence.form.split(' ') {
@@ -98,9 +107,10 @@ fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Val
                 values.push(parse_fault(words, at)?);
                 return Ok(values);
             }
-            let width = word_count(slot, &words[at.min(words.len())..]);
+            let width = words_in_placeholder_value(slot, &words[at.min(words.len())..]);
             let taken = words.get(at..words.len().min(at + width));
-            let filled = taken.filter(|taken| !taken.is_empty()).map(|it| parse_value(slot, it));
+            let filled =
+                taken.filter(|taken| !taken.is_empty()).map(|it| parse_placeholder_value(slot, it));
             match filled {
                 Some(Ok(value)) => {
                     values.push(value);
@@ -108,7 +118,7 @@ fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Val
                 }
                 other => {
                     let reason = other.and_then(Result::err);
-                    return Err(slot_mismatch(slot, words, at, reason));
+                    return Err(invalid_placeholder_error(slot, words, at, reason));
                 }
             }
         } else if !word.is_some_and(|word| {
@@ -116,20 +126,25 @@ fn match_sentence(words: &[Word], sentence: &'static Sentence) -> Result<Vec<Val
         }) {
             let literals: Vec<&str> = part.split('|').collect();
             let expected = literals.iter().take(1).map(|text| format!("`{text}`")).collect();
-            return Err(Mismatch { at, expected, literals, reason: None });
+            return Err(SentenceMismatch { at, expected, literals, reason: None });
         }
         at += 1;
     }
     if at < words.len() {
         let expected = vec!["the end of the line".to_owned()];
-        return Err(Mismatch { at, expected, literals: Vec::new(), reason: None });
+        return Err(SentenceMismatch { at, expected, literals: Vec::new(), reason: None });
     }
     Ok(values)
 }
 
 /// Builds the error for an invalid value of the placeholder `slot`, found at `words[at]`. If the first word is a valid
 /// start of a member target, such as `the` in `the leader`, the error points to the next word instead.
-fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) -> Mismatch {
+fn invalid_placeholder_error(
+    slot: &str,
+    words: &[Word],
+    at: usize,
+    reason: Option<String>,
+) -> SentenceMismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
     let second = match first.as_deref() {
         _ if !matches!(slot, "member" | "peer") => &[][..],
@@ -138,20 +153,20 @@ fn slot_mismatch(slot: &str, words: &[Word], at: usize, reason: Option<String>) 
         Some("all") => &["members"],
         _ => &[],
     };
-    Mismatch {
+    SentenceMismatch {
         at: at + usize::from(!second.is_empty()),
-        expected: vec![describe(slot).to_owned()],
+        expected: vec![describe_expected_value(slot).to_owned()],
         literals: second.to_vec(),
         reason: reason.filter(|_| second.is_empty()),
     }
 }
 
-fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
+fn parse_fault(words: &[Word], at: usize) -> Result<SlotValue, SentenceMismatch> {
     let rest = words.get(at..).unwrap_or_default();
     match match_sentence_or_alias(rest, Sentence::is_immediate_fault) {
-        Ok(Statement::Do(Action::Strike(scheduled))) => Ok(Value::Fault(scheduled.fault)),
-        Ok(_) => Err(slot_mismatch("fault", words, at, None)),
-        Err(mismatch) => Err(Mismatch { at: at + mismatch.at, ..mismatch }),
+        Ok(Statement::Do(Action::Strike(scheduled))) => Ok(SlotValue::Fault(scheduled.fault)),
+        Ok(_) => Err(invalid_placeholder_error("fault", words, at, None)),
+        Err(mismatch) => Err(SentenceMismatch { at: at + mismatch.at, ..mismatch }),
     }
 }
 
@@ -159,11 +174,11 @@ fn parse_fault(words: &[Word], at: usize) -> Result<Value, Mismatch> {
 mod tests {
     use super::*;
     use crate::scenario::{
-        aliases::{aliases, older_wording},
+        aliases::{aliases, to_older_syntax},
         lexer::split_words,
     };
 
-    fn parse_sample(form: &str, place: FileSection) -> Result<Statement, Mismatch> {
+    fn parse_sample(form: &str, place: FileSection) -> Result<Statement, SentenceMismatch> {
         let samples = [
             ("<name>", "demo"),
             ("<size>", "2"),
@@ -212,9 +227,9 @@ mod tests {
             panic!("not a fault");
         };
         assert_eq!(it.to_string(), "partition member 2 from the leader for 5s");
-        assert_eq!(it.fault.kind(), "cut the link between");
+        assert_eq!(it.fault.kind_name(), "cut the link between");
         assert_eq!(format!("{:#}", it.fault), older);
-        assert_eq!(older_wording(&it.to_string()).as_deref(), Some(older));
+        assert_eq!(to_older_syntax(&it.to_string()).as_deref(), Some(older));
     }
 
     #[test]

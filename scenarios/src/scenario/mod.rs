@@ -37,7 +37,7 @@ pub use chaos::Span;
 use chaos::faults::ScheduledFault;
 pub use condition::Condition;
 pub use diagnostic::{Diagnostic, InvalidScenario};
-pub use environment::{Environment, Setting};
+pub use environment::{Environment, EnvironmentSetting};
 pub use kubernetes_setup::KubernetesSetup;
 pub use oracle::Oracle;
 pub use parse::parse;
@@ -80,7 +80,7 @@ impl Scenario {
     }
 
     /// Whether the scenario writes over 512 MiB of filler data (half of a 1 GiB quota), and so needs a larger quota.
-    pub(crate) fn writes_much(&self) -> bool {
+    pub(crate) fn needs_large_quota(&self) -> bool {
         let mebibytes = self.instructions().map(|it| match it {
             Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
                 it.number().into()

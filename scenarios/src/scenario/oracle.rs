@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::inputs::Yaml;
+use crate::inputs::YamlFlowMapping;
 
 /// A check that must pass whatever actions and faults came before. Used at the end of randomly generated scenarios.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub enum Oracle {
     /// A new EtcdBackup completes, if the spec names a store that exists.
     BackupSucceeds,
     /// Applying this spec patch changes one of the cluster's objects, or a status condition rejects the patch.
-    EditHasEffect(Yaml),
+    EditHasEffect(YamlFlowMapping),
     /// The cluster's Kubernetes objects match those of a new cluster that is created from the same spec.
     SameAsNew,
 }

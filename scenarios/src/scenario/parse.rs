@@ -5,7 +5,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
     ScenarioOptions, Step, Traffic,
-    fault_target::{TargetValidator, foreign_pod_error},
+    fault_target::{FaultTargetValidator, wrong_cluster_pod_error},
     lexer::{Word, split_words},
     matching,
     sentence::{FileSection, Statement},
@@ -87,7 +87,7 @@ struct ScenarioParser<'a> {
 }
 
 impl<'a> ScenarioParser<'a> {
-    fn reject(&mut self, line: &SourceLine<'_>, message: impl Into<String>) {
+    fn add_line_error(&mut self, line: &SourceLine<'_>, message: impl Into<String>) {
         self.diagnostics.push(line.to_diagnostic(message));
     }
 
@@ -112,9 +112,9 @@ impl<'a> ScenarioParser<'a> {
             Ok(statement) => {
                 if let Statement::Do(Action::Strike(_)) = &statement
                     && let Some(cluster) = &self.cluster
-                    && let Some(why) = foreign_pod_error(&words, &cluster.name)
+                    && let Some(why) = wrong_cluster_pod_error(&words, &cluster.name)
                 {
-                    self.reject(line, why);
+                    self.add_line_error(line, why);
                 }
                 self.apply_statement(statement, line);
             }
@@ -142,12 +142,12 @@ impl<'a> ScenarioParser<'a> {
         match statement {
             Statement::Cluster(cluster) => {
                 if self.cluster.replace(cluster).is_some() {
-                    self.reject(line, "a scenario can have only one `cluster` line");
+                    self.add_line_error(line, "a scenario can have only one `cluster` line");
                 }
             }
             Statement::Traffic(traffic) => {
                 if self.traffic.replace(traffic).is_some() {
-                    self.reject(line, "a scenario can have only one `traffic:` line");
+                    self.add_line_error(line, "a scenario can have only one `traffic:` line");
                 }
             }
             Statement::Seed(seed) => self.run_as.seed = Some(seed),
@@ -156,7 +156,7 @@ impl<'a> ScenarioParser<'a> {
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
                 if known != VolumeTopology::default() {
-                    self.reject(line, "a scenario can set the volume topology only once");
+                    self.add_line_error(line, "a scenario can set the volume topology only once");
                 }
             }
             Statement::Unscripted => self.unscripted = true,
@@ -169,14 +169,14 @@ impl<'a> ScenarioParser<'a> {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
                     let why =
                         format!("an earlier line says `{earlier}`: remove one of the two lines");
-                    self.reject(line, why);
+                    self.add_line_error(line, why);
                 }
             }
             // The only actions allowed in the header are those that create user-owned objects.
             Statement::Do(Action::User(action)) if self.place == FileSection::Heading => {
                 let Some(own) = action.user_object() else { return };
                 if self.surroundings.own.contains(&own) {
-                    self.reject(line, format!("a {own} already exists"));
+                    self.add_line_error(line, format!("a {own} already exists"));
                 }
                 self.surroundings.own.push(own);
             }
@@ -191,7 +191,7 @@ impl<'a> ScenarioParser<'a> {
 
     fn start_step(&mut self, title: String, line: &SourceLine<'a>) {
         if self.steps.iter().any(|step| step.title == title) {
-            self.reject(line, format!("a step named \"{title}\" already exists"));
+            self.add_line_error(line, format!("a step named \"{title}\" already exists"));
         }
         self.place = FileSection::Step;
         self.steps.push(Step { title, instructions: Vec::new() });
@@ -219,7 +219,7 @@ impl<'a> ScenarioParser<'a> {
                 ScenarioState::new(cluster, self.traffic.is_some(), &self.surroundings.own);
             state.unscripted = self.unscripted;
             let has_zones = self.surroundings.places.volumes == VolumeTopology::Zone;
-            let mut targets = TargetValidator { pods: Some(cluster.size), has_zones };
+            let mut targets = FaultTargetValidator { pods: Some(cluster.size), has_zones };
             for (instruction, line) in &self.instructions {
                 let applied = state.apply_instruction(instruction);
                 if let Err(why) = applied.and_then(|()| targets.validate_instruction(instruction)) {
@@ -262,10 +262,10 @@ impl<'a> ScenarioParser<'a> {
         let last = SourceLine { number, text: text.lines().last().unwrap_or_default() };
         if self.cluster.is_none() {
             let message = "the file ends without a line `cluster NAME: size SIZE, version VERSION`";
-            self.reject(&last, message);
+            self.add_line_error(&last, message);
         }
         if self.steps.is_empty() {
-            self.reject(&last, "the file ends without a single `step \"TITLE\"`");
+            self.add_line_error(&last, "the file ends without a single `step \"TITLE\"`");
         }
     }
 }

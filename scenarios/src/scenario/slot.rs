@@ -4,13 +4,14 @@ use std::fmt;
 
 use chaos::{
     faults::Fault,
-    targeting::{FaultTarget, Occurrence, OperatorCall, TargetRole},
+    targeting::{FaultTarget, NthOccurrence, OperatorCall, TargetRole},
 };
 
 use super::{
     Condition, EtcdVersion, MAX_CLUSTER_SIZE, Span, UserObjectKind, lexer::Word, parse_version,
 };
-use crate::inputs::{Yaml, placeholder};
+pub use crate::compat::scenario_slot::*;
+use crate::inputs::{YamlFlowMapping, placeholder};
 
 /// The number words that a slot accepts in place of digits, indexed by value.
 const NUMBER_WORDS: [&str; 11] =
@@ -18,7 +19,7 @@ const NUMBER_WORDS: [&str; 11] =
 
 /// The parsed value of one placeholder in a scenario line, such as the `3` that matches `scale to <size>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Value {
+pub enum SlotValue {
     Number(u32),
     Seed(u64),
     Span(Span),
@@ -27,7 +28,7 @@ pub enum Value {
     Text(String),
     Member(FaultTarget),
     /// Which upcoming operator call a fault applies to, such as the `next` or the `2nd`.
-    Nth(Occurrence),
+    Nth(NthOccurrence),
     /// A call that the operator makes to etcd or Kubernetes.
     Call(OperatorCall),
     Fault(Fault),
@@ -37,10 +38,10 @@ pub enum Value {
     /// The value of an annotation.
     Quoted(String),
     /// A patch or a manifest.
-    Yaml(Yaml),
+    Yaml(YamlFlowMapping),
 }
 
-impl fmt::Display for Value {
+impl fmt::Display for SlotValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(number) => number.fmt(f),
@@ -62,7 +63,7 @@ impl fmt::Display for Value {
 }
 
 /// Returns how many of `words` make up the value of the placeholder `slot`. For example, `60 s` takes two words.
-pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
+pub(super) fn words_in_placeholder_value(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
             let is_number = number.text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
@@ -71,7 +72,7 @@ pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
         _ => false,
     };
     match slot {
-        "member" | "peer" if has_any_member_suffix(words) => 2 + ANY_MEMBER_SUFFIX.len(),
+        "member" | "peer" if has_or_any_member_suffix(words) => 2 + ANY_MEMBER_SUFFIX.len(),
         "member" | "peer" if words.first().is_none_or(|it| parse_one_word_target(it).is_none()) => {
             2
         }
@@ -80,20 +81,22 @@ pub(super) fn word_count(slot: &str, words: &[Word]) -> usize {
     }
 }
 
-pub(super) fn parse_value(slot: &str, words: &[Word]) -> Result<Value, String> {
-    let Some(word) = words.first() else { return Err(format!("{} is missing", describe(slot))) };
+pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<SlotValue, String> {
+    let Some(word) = words.first() else {
+        return Err(format!("{} is missing", describe_expected_value(slot)));
+    };
     if matches!(slot, "member" | "peer") {
-        return parse_member(words);
+        return parse_fault_target(words);
     }
     let text = word.text.as_str();
     if word.quoted != matches!(slot, "title" | "value") {
         let how = if word.quoted { "without quotes" } else { "in double quotes" };
-        return Err(format!("{} must be written {how}", describe(slot)));
+        return Err(format!("{} must be written {how}", describe_expected_value(slot)));
     }
     match slot {
         "size" | "ordinal" => parse_number(text, 0, MAX_CLUSTER_SIZE),
         "seed" => {
-            let seed = text.parse().map(Value::Seed);
+            let seed = text.parse().map(SlotValue::Seed);
             seed.map_err(|_| format!("`{text}` is not a number from 0 to {}", u64::MAX))
         }
         "rate" => parse_number(text, 0, 10_000),
@@ -105,32 +108,35 @@ pub(super) fn parse_value(slot: &str, words: &[Word]) -> Result<Value, String> {
         "nodes" => parse_number(text, 2, MAX_CLUSTER_SIZE),
         "duration" | "delay" => {
             let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
-            texts.concat().parse().map(Value::Span)
+            texts.concat().parse().map(SlotValue::Span)
         }
-        "version" => parse_version(text).map(Value::Version),
+        "version" => parse_version(text).map(SlotValue::Version),
         "name" => parse_name(&text.to_ascii_lowercase()),
         "title" => parse_title(text),
         "key" => parse_annotation_key(text),
         "value" => {
-            placeholder::check(text).map_err(|unknown| unknown.to_string())?;
-            Ok(Value::Quoted(text.to_owned()))
+            placeholder::check_known(text).map_err(|unknown| unknown.to_string())?;
+            Ok(SlotValue::Quoted(text.to_owned()))
         }
-        "yaml" => text.parse::<Yaml>().map(Value::Yaml).map_err(|invalid| invalid.to_string()),
-        "nth" => text.parse().map(Value::Nth),
-        "call" => text.parse().map(Value::Call),
-        "condition" => text.to_ascii_lowercase().parse().map(Value::Condition),
-        "kind" => text.parse().map(Value::Kind),
+        "yaml" => text
+            .parse::<YamlFlowMapping>()
+            .map(SlotValue::Yaml)
+            .map_err(|invalid| invalid.to_string()),
+        "nth" => text.parse().map(SlotValue::Nth),
+        "call" => text.parse().map(SlotValue::Call),
+        "condition" => text.to_ascii_lowercase().parse().map(SlotValue::Condition),
+        "kind" => text.parse().map(SlotValue::Kind),
         "truth" => match text.to_ascii_lowercase().as_str() {
-            "true" => Ok(Value::Truth(true)),
-            "false" => Ok(Value::Truth(false)),
+            "true" => Ok(SlotValue::Truth(true)),
+            "false" => Ok(SlotValue::Truth(false)),
             _ => Err(format!("`{text}` is neither `true` nor `false`")),
         },
         _ => Err(format!("internal error: a sentence pattern has the unknown slot `{slot}`")),
     }
 }
 
-fn parse_number(text: &str, least: u32, most: u32) -> Result<Value, String> {
-    parse_in_range(text, least, most).map(Value::Number)
+fn parse_number(text: &str, least: u32, most: u32) -> Result<SlotValue, String> {
+    parse_in_range(text, least, most).map(SlotValue::Number)
 }
 
 fn parse_in_range(text: &str, least: u32, most: u32) -> Result<u32, String> {
@@ -160,24 +166,24 @@ fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
 /// The words `or any member`, as in `the leader or any member`: if no member has the role, the fault hits any member.
 const ANY_MEMBER_SUFFIX: [&str; 3] = ["or", "any", "member"];
 
-fn has_any_member_suffix(words: &[Word]) -> bool {
+fn has_or_any_member_suffix(words: &[Word]) -> bool {
     let after_role = words.get(2..2 + ANY_MEMBER_SUFFIX.len()).unwrap_or_default();
     after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(ANY_MEMBER_SUFFIX)
 }
 
-fn parse_member(words: &[Word]) -> Result<Value, String> {
-    if has_any_member_suffix(words) {
-        let preferred = parse_member(&words[..2])?;
+fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
+    if has_or_any_member_suffix(words) {
+        let preferred = parse_fault_target(&words[..2])?;
         let role = TargetRole::ALL
             .into_iter()
-            .find(|role| Value::Member(role.exact_target()) == preferred);
-        return role.map(|role| Value::Member(FaultTarget::OrAny(role))).ok_or_else(|| {
+            .find(|role| SlotValue::Member(role.to_strict_target()) == preferred);
+        return role.map(|role| SlotValue::Member(FaultTarget::OrAny(role))).ok_or_else(|| {
             "`or any member` must follow `the leader`, `a follower`, `a learner` or `a majority`"
                 .to_owned()
         });
     }
     if let Some(target) = words.first().and_then(parse_one_word_target) {
-        return Ok(Value::Member(target));
+        return Ok(SlotValue::Member(target));
     }
     let texts: Vec<String> = words.iter().map(|word| word.text.to_ascii_lowercase()).collect();
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
@@ -193,18 +199,24 @@ fn parse_member(words: &[Word]) -> Result<Value, String> {
             FaultTarget::Followers(parse_in_range(count, 2, MAX_CLUSTER_SIZE - 1)?)
         }
         ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
-        _ => return Err(format!("`{}` is not {}", texts.join(" "), describe("member"))),
+        _ => {
+            return Err(format!(
+                "`{}` is not {}",
+                texts.join(" "),
+                describe_expected_value("member")
+            ));
+        }
     };
-    Ok(Value::Member(target))
+    Ok(SlotValue::Member(target))
 }
 
-fn parse_name(text: &str) -> Result<Value, String> {
+fn parse_name(text: &str) -> Result<SlotValue, String> {
     let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let fine = text.starts_with(|c: char| c.is_ascii_lowercase())
         && text.chars().all(inner)
         && !text.ends_with('-')
         && text.len() <= 45;
-    fine.then(|| Value::Text(text.to_owned())).ok_or_else(|| {
+    fine.then(|| SlotValue::Text(text.to_owned())).ok_or_else(|| {
         format!(
             "`{text}` is not a valid name: use at most 45 characters from a-z, 0-9 and `-`, \
              start with a letter, and do not end with `-`"
@@ -212,21 +224,21 @@ fn parse_name(text: &str) -> Result<Value, String> {
     })
 }
 
-fn parse_annotation_key(text: &str) -> Result<Value, String> {
+fn parse_annotation_key(text: &str) -> Result<SlotValue, String> {
     let fine = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
-    fine.then(|| Value::Text(text.to_owned()))
+    fine.then(|| SlotValue::Text(text.to_owned()))
         .ok_or_else(|| format!("`{text}` is not an annotation key such as etcd.etcd.io/paused"))
 }
 
-fn parse_title(text: &str) -> Result<Value, String> {
+fn parse_title(text: &str) -> Result<SlotValue, String> {
     let fine = !text.trim().is_empty() && text.trim() == text;
-    fine.then(|| Value::Text(text.to_owned()))
+    fine.then(|| SlotValue::Text(text.to_owned()))
         .ok_or_else(|| "a title must not be empty, or start or end with whitespace".to_owned())
 }
 
 /// Describes the value that a slot expects, for error messages.
-pub(super) fn describe(slot: &str) -> &'static str {
+pub(super) fn describe_expected_value(slot: &str) -> &'static str {
     match slot {
         "size" => "a number of members",
         "ordinal" => "the number at the end of the pod's name",

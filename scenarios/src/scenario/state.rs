@@ -8,7 +8,7 @@ use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, 
 const NO_ETCD_USER_ERROR: &str =
     "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
-pub(super) fn ensure(condition: bool, why: &str) -> Result<(), String> {
+pub(super) fn require_or_error(condition: bool, why: &str) -> Result<(), String> {
     if condition { Ok(()) } else { Err(why.to_owned()) }
 }
 
@@ -108,7 +108,9 @@ impl ScenarioState {
             Instruction::Do(Action::Strike(scheduled)) if scheduled.fault.target().is_some() => {
                 self.require_cluster().map(drop)
             }
-            Instruction::Do(Action::Strike(scheduled)) if scheduled.fault.factor().is_some() => {
+            Instruction::Do(Action::Strike(scheduled))
+                if scheduled.fault.traffic_factor().is_some() =>
+            {
                 self.require_traffic()
             }
             Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
@@ -158,7 +160,7 @@ impl ScenarioState {
     }
 
     pub(super) fn require_no_cluster(&self) -> Result<(), String> {
-        ensure(self.size.is_none(), "the cluster already exists at this point")
+        require_or_error(self.size.is_none(), "the cluster already exists at this point")
     }
 
     pub(super) fn require_second_cluster(&self) -> Result<u32, String> {
@@ -169,21 +171,21 @@ impl ScenarioState {
     pub(super) fn require_unscripted(&self) -> Result<(), String> {
         let why =
             "only unscripted scenarios allow this line: add `unscripted` before the first step";
-        ensure(self.unscripted, why)
+        require_or_error(self.unscripted, why)
     }
 
     pub(super) fn require_backup(&self) -> Result<(), String> {
-        ensure(self.backed_up, "there is no backup: add `back up the cluster` first")
+        require_or_error(self.backed_up, "there is no backup: add `back up the cluster` first")
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
         let why = "no restore target is known to be in the backup store: add `record a restore \
                    target` and `expect the restore target is archived within 5m` first";
-        ensure(self.moment == Some(RestoreTargetStage::Stored), why)
+        require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
     pub(super) fn require_etcd_user(&self) -> Result<(), String> {
-        ensure(self.tenant == Some(true), NO_ETCD_USER_ERROR)
+        require_or_error(self.tenant == Some(true), NO_ETCD_USER_ERROR)
     }
 
     fn apply_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
@@ -193,7 +195,7 @@ impl ScenarioState {
                 let why = format!(
                     "the second cluster's desired size is {size} at this point, not {count}"
                 );
-                ensure(*count == size, &why)
+                require_or_error(*count == size, &why)
             }
             Expectation::Members { count, .. } => {
                 self.check_expected_size(*count)?;
@@ -207,7 +209,7 @@ impl ScenarioState {
                     return self.require_etcd_user();
                 }
                 let why = "the EtcdUser still exists: add `delete the EtcdUser` first";
-                ensure(self.tenant == Some(false), why)
+                require_or_error(self.tenant == Some(false), why)
             }
             Expectation::Oracle { .. } => {
                 self.require_unscripted().and(self.require_cluster().map(drop))
@@ -223,15 +225,15 @@ impl ScenarioState {
             | Expectation::Restored { .. }
             | Expectation::Drilled { .. }
             | Expectation::MomentStored { .. }
-            | Expectation::MomentReadable => self.apply_backup_expectation(expectation),
+            | Expectation::MomentReadable => self.validate_backup_expectation(expectation),
             Expectation::NoStall { .. } | Expectation::WritesReadable => {
-                self.require_readable_writes()
+                self.require_traffic_and_members()
             }
             Expectation::SameData => {
                 let why = "there are no members to compare while the cluster is at size 0";
-                ensure(self.require_cluster()? > 0, why)
+                require_or_error(self.require_cluster()? > 0, why)
             }
-            Expectation::OwnUntouched => ensure(
+            Expectation::OwnUntouched => require_or_error(
                 !self.own.is_empty(),
                 "the user owns no objects at this point: add `a ConfigMap named NAME exists` first",
             ),
@@ -240,7 +242,7 @@ impl ScenarioState {
     }
 
     /// Checks that the backup, drill or restore that `expectation` refers to was requested earlier.
-    fn apply_backup_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
+    fn validate_backup_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         match expectation {
             Expectation::BackedUp { .. }
             | Expectation::BackupNames { .. }
@@ -253,16 +255,16 @@ impl ScenarioState {
             Expectation::BackupReadable => self.require_cluster().map(drop),
             Expectation::Drilled { .. } => {
                 let size = self.require_cluster()?;
-                ensure(size > 0, "nothing is backed up while the cluster is at size 0")?;
+                require_or_error(size > 0, "nothing is backed up while the cluster is at size 0")?;
                 let why = "no drills are scheduled at this point: add `schedule backups and \
                            drills every 2m` first";
-                ensure(self.has_drills, why)
+                require_or_error(self.has_drills, why)
             }
             Expectation::MomentStored { .. } => {
                 self.require_cluster()?;
                 let why = "no restore target was recorded before this point: add `record a restore \
                            target` first";
-                ensure(self.moment >= Some(RestoreTargetStage::Noted), why)?;
+                require_or_error(self.moment >= Some(RestoreTargetStage::Noted), why)?;
                 self.moment = Some(RestoreTargetStage::Stored);
                 Ok(())
             }
@@ -272,7 +274,7 @@ impl ScenarioState {
             Expectation::Restored { .. } => {
                 let why = "no restore was requested before this point: add `restore the cluster \
                            in place` first";
-                ensure(self.goes_back, why)
+                require_or_error(self.goes_back, why)
             }
             _ => Ok(()),
         }
@@ -281,18 +283,18 @@ impl ScenarioState {
     /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
-        ensure(
+        require_or_error(
             count == size,
             &format!("the cluster's desired size is {size} at this point, not {count}"),
         )?;
-        ensure(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
+        require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
         let why = "the cluster still has external members at this point: add `remove the external members` first";
-        ensure(!self.guest || size == 0, why)
+        require_or_error(!self.guest || size == 0, why)
     }
 
     fn require_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
         let why = "the cluster was not deleted before this point: add `delete the cluster` first";
-        ensure(self.size.is_none() && self.created, why)?;
+        require_or_error(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
                 "this cluster's volumes are kept: expect `only volumes are left`, or end the \
@@ -302,17 +304,17 @@ impl ScenarioState {
                 "this cluster's volumes are deleted with it: expect `nothing is left`"
             }
         };
-        ensure(volumes == self.cluster.volumes, why)
+        require_or_error(volumes == self.cluster.volumes, why)
     }
 
     fn require_traffic(&self) -> Result<(), String> {
         let why = "this line needs client traffic: add a `traffic:` line before the first step";
-        ensure(self.traffic, why)
+        require_or_error(self.traffic, why)
     }
 
-    fn require_readable_writes(&self) -> Result<(), String> {
+    fn require_traffic_and_members(&self) -> Result<(), String> {
         self.require_traffic()?;
         let has_members = self.require_cluster()? > 0 || self.elsewhere > Some(0);
-        ensure(has_members, "nothing can be read while the cluster is at size 0")
+        require_or_error(has_members, "nothing can be read while the cluster is at size 0")
     }
 }

@@ -4,7 +4,7 @@
 use super::{
     Diagnostic,
     lexer::Word,
-    matching::{Mismatch, matching_prefix_len},
+    matching::{SentenceMismatch, matching_prefix_len},
     nearest::closest_match,
     sentence::{FileSection, canonical_sentences, format_pattern},
 };
@@ -31,7 +31,7 @@ const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
 
 pub(super) fn syntax_diagnostic(
     words: &[Word],
-    mismatch: &Mismatch,
+    mismatch: &SentenceMismatch,
     (number, text): (usize, &str),
     place: FileSection,
 ) -> Diagnostic {
@@ -53,7 +53,7 @@ pub(super) fn syntax_diagnostic(
         _ => "no sentence pattern matches from here on".to_owned(),
     };
     diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
-    diagnostic.allowed = matching_patterns(words, mismatch, place);
+    diagnostic.allowed = patterns_matching_until_error(words, mismatch, place);
     let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
     if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
         explain_unknown_keyword(&mut diagnostic, &word.text, near, place);
@@ -93,7 +93,11 @@ fn join_alternatives(expected: &[String]) -> String {
 }
 
 /// Returns the sentence patterns that match all of `words` before the error, to show as suggestions.
-fn matching_patterns(words: &[Word], mismatch: &Mismatch, place: FileSection) -> Vec<String> {
+fn patterns_matching_until_error(
+    words: &[Word],
+    mismatch: &SentenceMismatch,
+    place: FileSection,
+) -> Vec<String> {
     canonical_sentences()
         .filter(|sentence| sentence.places.contains(&place))
         .filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at)

@@ -11,7 +11,7 @@ use simulator::{
 };
 
 #[cfg(target_os = "linux")]
-use crate::scenario::Setting;
+use crate::scenario::EnvironmentSetting;
 use crate::scenario::{Environment, KubernetesSetup, Span};
 
 pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions {
@@ -31,7 +31,7 @@ pub(super) fn world_options(setup: &KubernetesSetup, seed: Seed) -> WorldOptions
     WorldOptions { seed, nodes, timings, places: setup.places, workers }
 }
 
-pub(super) fn latency(environment: &Environment) -> Latency {
+pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
     let max = environment.latency.map(Span::duration);
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
 }
@@ -43,9 +43,9 @@ pub(super) fn check_real_time_support(
     environment: &Environment,
     runs_our_operator: bool,
 ) -> Result<(), WorldSetupError> {
-    let is_unsupported = |setting: &Setting| match setting {
-        Setting::Latency(_) | Setting::SnapshotTransfer(_) => true,
-        Setting::TwoOperators => !runs_our_operator,
+    let is_unsupported = |setting: &EnvironmentSetting| match setting {
+        EnvironmentSetting::Latency(_) | EnvironmentSetting::SnapshotTransfer(_) => true,
+        EnvironmentSetting::TwoOperators => !runs_our_operator,
         _ => false,
     };
     match environment.settings().find(is_unsupported) {
@@ -72,7 +72,7 @@ mod tests {
         let seconds = SignedDuration::from_secs;
         assert_eq!((nodes, workers), (6, WorkerOptions { tainted: true, clock_skew: seconds(5) }));
         assert_eq!((timings.mount.least, timings.dns_cache), (seconds(3), seconds(30)));
-        assert_eq!(latency(&surroundings.environment).max.as_millis(), 10);
+        assert_eq!(simulated_latency_range(&surroundings.environment).max.as_millis(), 10);
     }
 
     #[test]

@@ -7,13 +7,14 @@ use std::sync::{
 
 use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest};
 use simulator::{
-    net::{Death, HostId, Net},
+    net::{HostId, KillMode, Net},
     world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
-    failed_to, planted_bug::spawn_planted_bug_tasks, replicas, simulated::OperatorStartResult,
+    planted_bug::spawn_planted_bug_tasks, replicas, simulated::OperatorStartResult,
+    world_setup_error,
 };
 use crate::report::run::RunRequest;
 
@@ -30,12 +31,12 @@ pub(super) fn start(
     request: &RunRequest,
     interceptor: Arc<dyn Interceptor>,
 ) -> OperatorStartResult {
-    world.install_crd().map_err(|why| failed_to("install the CRD", why))?;
+    world.install_crds().map_err(|why| world_setup_error("install the CRD", why))?;
     if request.scenario.surroundings.environment.two_operators {
-        return replicas::start(world, request, interceptor);
+        return replicas::start_replicated_operator(world, request, interceptor);
     }
-    let operator = world.start_operator_on(operator_options(), Some(interceptor));
-    let operator = operator.map_err(|why| failed_to("start the operator", why))?;
+    let operator = world.start_intercepted_operator(operator_options(), Some(interceptor));
+    let operator = operator.map_err(|why| world_setup_error("start the operator", why))?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &operator);
     let held_down = Arc::default();
     tasks.spawn(restart_after_each_kill(operator.clone(), Arc::clone(&held_down)));
@@ -52,7 +53,7 @@ async fn restart_after_each_kill(operator: Operator, held_down: Arc<AtomicBool>)
 }
 
 fn restart_if_killed(operator: &Operator, held_down: &AtomicBool) {
-    if operator.ended() == Some(OperatorExit::Killed) && !held_down.load(Ordering::Relaxed) {
+    if operator.exit_status() == Some(OperatorExit::Killed) && !held_down.load(Ordering::Relaxed) {
         operator.restart(operator_options());
     }
 }
@@ -63,20 +64,20 @@ impl OperatorUnderTest for InProcessOperator {
     }
 
     fn counter(&self) -> &CallCounter {
-        self.operator.counter()
+        self.operator.call_counter()
     }
 
     fn crashed(&self) -> Option<String> {
-        let has_stopped = self.operator.ended() == Some(OperatorExit::Stopped);
+        let has_stopped = self.operator.exit_status() == Some(OperatorExit::Stopped);
         has_stopped.then(|| "the operator exited unexpectedly".to_owned())
     }
 
     fn is_dead(&self) -> bool {
-        self.operator.ended().is_some()
+        self.operator.exit_status().is_some()
     }
 
     fn kill(&self) {
-        self.operator.kill(Death::Process);
+        self.operator.kill(KillMode::Process);
     }
 
     fn keep_away(&self, away: bool) {

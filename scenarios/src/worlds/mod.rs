@@ -21,7 +21,7 @@ mod third_party;
 use std::{fmt::Display, path::Path, process::ExitCode, sync::Arc};
 
 use chaos::{adapter::Adapter, world::WorldSetupError};
-use kube::{KubeOptions, connection::Connection, host_commands::HostCommandTable};
+use kube::{KubeOptions, connection::KubeConnection, host_commands::HostCommandTable};
 #[cfg(target_os = "linux")]
 use process::{EtcdBinary, NamespaceSandbox, ProcessRole, enter_sandbox};
 #[cfg(target_os = "linux")]
@@ -30,7 +30,7 @@ use third_party::ThirdPartyOperator;
 pub use crate::compat::worlds::*;
 pub use crate::report::{SimulationCost, run::RunRequest};
 use crate::{
-    report::run::{EventSink, RunResult, WorldKind},
+    report::run::{EventSink, RunOutcomeWithTrace, WorldKind},
     scenario::{EtcdVersion, parse_version},
 };
 
@@ -91,15 +91,15 @@ pub fn prepare_world(
     }
 }
 
-fn failed_to(doing: &str, why: impl Display) -> WorldSetupError {
+fn world_setup_error(doing: &str, why: impl Display) -> WorldSetupError {
     WorldSetupError(format!("failed to {doing}: {why}"))
 }
 
 fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| failed_to("start the async runtime", error))?;
+    let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
     // Fail early if no cluster is configured or reachable.
-    drop(runtime.block_on(Connection::open(options))?);
+    drop(runtime.block_on(KubeConnection::open(options))?);
     let commands = options.commands.as_deref().map(HostCommandTable::from_file).transpose();
     Ok(PrepareOutcome::Here(PreparedWorld::Kube {
         options: options.clone(),
@@ -192,7 +192,7 @@ impl PreparedWorld {
         &self,
         request: &RunRequest,
         events: EventSink<'_>,
-    ) -> Result<RunResult, WorldSetupError> {
+    ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
         match self {
             Self::Sim => sim::run(request, events),
             #[cfg(target_os = "linux")]

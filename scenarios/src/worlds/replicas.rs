@@ -10,12 +10,14 @@ use operator::{LeaderElectionConfig, Options};
 use parking_lot::Mutex;
 use simulator::{
     kubernetes::api::resource::LEASES,
-    net::{Death, HostId},
+    net::{HostId, KillMode},
     world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{failed_to, planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult};
+use super::{
+    planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult, world_setup_error,
+};
 use crate::report::run::RunRequest;
 
 /// The namespace of the leader election Lease. In the scenario's namespace, the Lease would be reported as a leak.
@@ -39,14 +41,15 @@ struct DeploymentState {
     is_scaled_to_zero: bool,
 }
 
-pub(super) fn start(
+pub(super) fn start_replicated_operator(
     world: &World,
     request: &RunRequest,
     interceptor: Arc<dyn Interceptor>,
 ) -> OperatorStartResult {
-    let failed = |why| failed_to("start the operator", why);
-    let first =
-        world.start_operator_on(replica_options(0, 0), Some(interceptor)).map_err(failed)?;
+    let failed = |why| world_setup_error("start the operator", why);
+    let first = world
+        .start_intercepted_operator(replica_options(0, 0), Some(interceptor))
+        .map_err(failed)?;
     let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);
@@ -80,7 +83,7 @@ fn replica_options(replica: usize, restarts: u32) -> Options {
 impl OperatorDeployment {
     fn restart_if_killed(&self, replica: usize) {
         let (operator, mut state) = (&self.operators[replica], self.state.lock());
-        if operator.ended() == Some(OperatorExit::Killed) && !state.is_scaled_to_zero {
+        if operator.exit_status() == Some(OperatorExit::Killed) && !state.is_scaled_to_zero {
             state.restarts[replica] += 1;
             operator.restart(replica_options(replica, state.restarts[replica]));
         }
@@ -88,23 +91,25 @@ impl OperatorDeployment {
 
     /// Returns the replica that holds the Lease, if it is running.
     fn leader(&self) -> Option<&Operator> {
-        let lease = self.world.with_api(|api| api.get(&LEASES, LEASE_NAMESPACE, LEASE_NAME))?;
+        let lease = self
+            .world
+            .with_api_server_state(|api| api.get(&LEASES, LEASE_NAMESPACE, LEASE_NAME))?;
         let holder = lease["spec"]["holderIdentity"].as_str()?;
         let restarts = self.state.lock().restarts;
         let replica =
             (0..restarts.len()).find(|it| lease_identity(*it, restarts[*it]) == holder)?;
-        Some(&self.operators[replica]).filter(|operator| operator.ended().is_none())
+        Some(&self.operators[replica]).filter(|operator| operator.exit_status().is_none())
     }
 
     /// Returns the replica that faults target: the leader, or the first replica if there is no leader.
-    fn fault_target(&self) -> &Operator {
+    fn fault_target_replica(&self) -> &Operator {
         self.leader().unwrap_or(&self.operators[0])
     }
 }
 
 impl OperatorUnderTest for ReplicatedOperator {
     fn host(&self) -> HostId {
-        self.deployment.fault_target().host()
+        self.deployment.fault_target_replica().host()
     }
 
     fn hosts(&self) -> Vec<HostId> {
@@ -112,11 +117,12 @@ impl OperatorUnderTest for ReplicatedOperator {
     }
 
     fn counter(&self) -> &CallCounter {
-        self.deployment.operators[0].counter()
+        self.deployment.operators[0].call_counter()
     }
 
     fn crashed(&self) -> Option<String> {
-        let has_stopped = |operator: &Operator| operator.ended() == Some(OperatorExit::Stopped);
+        let has_stopped =
+            |operator: &Operator| operator.exit_status() == Some(OperatorExit::Stopped);
         let has_stopped = self.deployment.operators.iter().any(has_stopped);
         has_stopped.then(|| "an operator replica exited unexpectedly".to_owned())
     }
@@ -126,14 +132,14 @@ impl OperatorUnderTest for ReplicatedOperator {
     }
 
     fn kill(&self) {
-        self.deployment.fault_target().kill(Death::Process);
+        self.deployment.fault_target_replica().kill(KillMode::Process);
     }
 
     fn keep_away(&self, away: bool) {
         self.deployment.state.lock().is_scaled_to_zero = away;
         for (replica, operator) in self.deployment.operators.iter().enumerate() {
             if away {
-                operator.kill(Death::Process);
+                operator.kill(KillMode::Process);
             } else {
                 self.deployment.restart_if_killed(replica);
             }

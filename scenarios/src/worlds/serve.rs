@@ -9,35 +9,36 @@ use chaos::{
     world::{SimPods, WorldSetupError},
 };
 use simulator::{
-    determinism::Simulation, net::run_in_real_time, runtime::StandIn, world::SimWorld,
+    determinism::Simulation, net::run_in_real_time, runtime::ImageSubstitute, world::SimWorld,
 };
 
 use super::{
     environment::{check_real_time_support, world_options},
-    failed_to,
     process::NamespaceSandbox,
     simulated,
     simulated_pods::PodBackend,
     third_party::ThirdPartyOperator,
+    world_setup_error,
 };
-use crate::report::run::{EventSink, RunRequest, RunResult};
+use crate::report::run::{EventSink, RunOutcomeWithTrace, RunRequest};
 
 pub(super) fn run(
     sandbox: &NamespaceSandbox,
     operator: &ThirdPartyOperator,
     request: &RunRequest,
     events: EventSink<'_>,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("serve", &surroundings.environment, false)?;
-    let failed = |error: io::Error| failed_to("start the world", error);
+    let failed = |error: io::Error| world_setup_error("start the world", error);
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(failed)?;
         for (image, behavior) in &operator.adapter.images {
             let busybox = operator.busybox.as_ref().filter(|_| *behavior == ImageBehavior::Busybox);
-            let scripts = busybox.map(|it| StandIn::Prepares(it.image(sandbox, &sim.world)));
-            sim.pods.register_stand_in(image, scripts.unwrap_or(StandIn::Idles));
+            let scripts =
+                busybox.map(|it| ImageSubstitute::Prepares(it.image(sandbox, &sim.world)));
+            sim.pods.register_image_substitute(image, scripts.unwrap_or(ImageSubstitute::Idles));
         }
         let pods = PodBackend::Simulated(SimPods::new(&sim, simulation.net.clone()));
         let start = async |interceptor| operator.start(&sim.world, interceptor).await;

@@ -12,13 +12,14 @@ use simulator::{
 };
 
 use super::{
-    environment::{latency, world_options},
-    failed_to, in_process_operator, simulated,
+    environment::{simulated_latency_range, world_options},
+    in_process_operator, simulated,
     simulated_pods::PodBackend,
+    world_setup_error,
 };
 use crate::report::{
     SimulationCost,
-    run::{EventSink, RunRequest, RunResult},
+    run::{EventSink, RunOutcomeWithTrace, RunRequest},
 };
 
 /// Runs a scenario in virtual time.
@@ -26,29 +27,32 @@ use crate::report::{
 /// # Errors
 ///
 /// Fails if the run would not be deterministic or the world cannot start.
-pub fn run(request: &RunRequest, events: EventSink<'_>) -> Result<RunResult, WorldSetupError> {
+pub fn run(
+    request: &RunRequest,
+    events: EventSink<'_>,
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     let mut options = SimulationOptions::new(request.seed);
-    options.net.latency = latency(&surroundings.environment);
+    options.net.latency = simulated_latency_range(&surroundings.environment);
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let world = SimWorld::start(&simulation, options, Vec::new()).await;
-        let world = world.map_err(|error| failed_to("start the world", error))?;
+        let world = world.map_err(|error| world_setup_error("start the world", error))?;
         if let Some(BugMechanism::Agents(interceptor)) = request.planted.map(|bug| bug.how) {
             world.set_agent_interceptor(interceptor());
         }
         let pods = SimPods::new(&world, simulation.net.clone());
-        pods.start_s3().await.map_err(|error| failed_to("start the S3 server", error))?;
+        pods.start_s3().await.map_err(|error| world_setup_error("start the S3 server", error))?;
         if let Some(time) = surroundings.environment.snapshot_transfer {
-            pods.store.set_snapshot_time(time.duration());
+            pods.store.set_snapshot_transfer_time(time.duration());
         }
         let pods = PodBackend::Simulated(pods);
         let start =
             async |interceptor| in_process_operator::start(&world.world, request, interceptor);
         let result = simulated::run(&world.world, pods, start, request, events).await?;
-        let (polls, packets) = (simulation.net.poll_count(), simulation.net.packets());
+        let (polls, packets) = (simulation.net.poll_count(), simulation.net.packet_count());
         let effort = Some(SimulationCost { polls, packets });
-        Ok(RunResult { trace_hash: Some(simulation.trace.hash()), effort, ..result })
+        Ok(RunOutcomeWithTrace { trace_hash: Some(simulation.trace.hash()), effort, ..result })
     };
     simulate_with(options, body)
         .map_err(|error| WorldSetupError(format!("failed to {error}")))

@@ -26,18 +26,18 @@ use simulator::{
     clock::Clock,
     determinism::Seed,
     etcd::StatusSnapshot,
-    kubernetes::kubelet::Power,
-    net::{BoxFuture, Death, HostId},
+    kubernetes::kubelet::NodePowerState,
+    net::{BoxFuture, HostId, KillMode},
     world::{CallCounter, Interceptor, World as Kubernetes},
 };
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{failed_to, simulated_pods::PodBackend};
+use super::{simulated_pods::PodBackend, world_setup_error};
 use crate::{
     client::User,
     report::{
         log_capture,
-        run::{EventSink, RunRequest, RunResult},
+        run::{EventSink, RunOutcomeWithTrace, RunRequest},
     },
     runner,
     scenario::{Action, Instruction, Scenario},
@@ -60,10 +60,10 @@ pub async fn run(
     start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
     request: &RunRequest,
     events: EventSink<'_>,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     // Dropping the `JoinSet` aborts its tasks at the end of the run.
     let mut tasks = JoinSet::new();
-    if let Some(pods) = pods.simulated().filter(|_| has_volume_rollback(&request.scenario)) {
+    if let Some(pods) = pods.simulated_pods().filter(|_| has_volume_rollback(&request.scenario)) {
         tasks.spawn(pods.take_volume_snapshots());
     }
     let simulated = SimulatedWorld::start(world.clone(), pods, start, request).await?;
@@ -71,7 +71,7 @@ pub async fn run(
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
     let outcome = runner::run_request(&user, request, events).await;
     let trace = if request.keep_trace { format_trace(world) } else { Vec::new() };
-    Ok(RunResult { outcome, trace_hash: None, trace, effort: None })
+    Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace, effort: None })
 }
 
 fn has_volume_rollback(scenario: &Scenario) -> bool {
@@ -82,7 +82,7 @@ fn has_volume_rollback(scenario: &Scenario) -> bool {
 }
 
 fn format_trace(world: &Kubernetes) -> Vec<String> {
-    let lines = world.trace().since(0);
+    let lines = world.trace().lines_since(0);
     let texts = lines.iter().map(|line| {
         format!("{} {:>12.6} {} {}", line.ordinal, line.at.as_secs_f64(), line.who, line.what)
     });
@@ -108,7 +108,7 @@ struct SimulatedWorld {
 #[derive(Default)]
 struct ActiveFaultState {
     api_frozen: bool,
-    nodes: Vec<(String, Power)>,
+    nodes: Vec<(String, NodePowerState)>,
 }
 
 impl SimulatedWorld {
@@ -119,21 +119,22 @@ impl SimulatedWorld {
         request: &RunRequest,
     ) -> Result<Self, WorldSetupError> {
         let add_ons = request.scenario.surroundings.installed;
-        kubernetes.with_api(|api| api.set_admission_add_ons(add_ons));
+        kubernetes.with_api_server_state(|api| api.set_admission_add_ons(add_ons));
         let interceptor = Arc::new(OperatorInterceptor::default());
         let inner: Arc<dyn Interceptor> = match request.planted {
             Some(bug) => Arc::new(PlantedBugInterceptor::new(interceptor.clone(), bug)),
             None => interceptor.clone(),
         };
-        let runtime = pods.simulated().map(|pods| pods.runtime.clone());
+        let runtime = pods.simulated_pods().map(|pods| pods.runtime.clone());
         let recorder = CallRecorder::new(inner, kubernetes.clone(), runtime);
         let recorder = Arc::new(recorder.with_adapter(request.adapter.clone()));
         let operator = start(recorder.clone()).await?;
         let host = kubernetes.net().add_host("user");
-        let host = host.map_err(|error| failed_to("create the user's host", error))?;
+        let host = host.map_err(|error| world_setup_error("create the user's host", error))?;
         let counter = CallCounter::default();
-        let kube = kubernetes.private_kube_client(host, "user", &counter).await;
-        let kube = kube.map_err(|error| failed_to("create the user's Kubernetes client", error))?;
+        let kube = kubernetes.client_with_own_api_server(host, "user", &counter).await;
+        let kube =
+            kube.map_err(|error| world_setup_error("create the user's Kubernetes client", error))?;
         Ok(Self {
             kubernetes,
             seed: Seed(request.seed),
@@ -153,7 +154,7 @@ impl SimulatedWorld {
 #[async_trait]
 impl World for SimulatedWorld {
     fn name(&self) -> &'static str {
-        match (self.pods.simulated(), self.program()) {
+        match (self.pods.simulated_pods(), self.program()) {
             (Some(_), None) => "sim",
             (Some(_), Some(_)) => "serve",
             (None, _) => "process",
@@ -195,11 +196,11 @@ impl World for SimulatedWorld {
     }
 
     fn pods(&self) -> Option<&SimPods> {
-        self.pods.simulated()
+        self.pods.simulated_pods()
     }
 
     fn glances(&self, pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
-        let simulated = self.pods.simulated()?;
+        let simulated = self.pods.simulated_pods()?;
         let see = |uid: &&str| {
             let (host, status) = simulated.runtime.member_status(uid)?;
             simulated.net.is_reachable(self.host, host).then_some(status)
@@ -233,7 +234,7 @@ impl World for SimulatedWorld {
 
     fn noticed(&self) -> Vec<Violation> {
         let bugs = log_capture::captured_errors().into_iter().map(|evidence| Violation {
-            invariant: log_capture::NO_ERROR_LOGGED_RULE,
+            invariant: log_capture::NO_ERROR_LOGGED_INVARIANT,
             at: self.kubernetes.clock().elapsed(),
             evidence,
         });
@@ -252,20 +253,20 @@ impl World for SimulatedWorld {
     async fn stop_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
         operator.keep_away(true);
-        it.ends_by(move || operator.keep_away(false));
+        it.add_undo(move || operator.keep_away(false));
         self.kill_operator().await
     }
 
     async fn pause_operator(&self, it: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
         operator.pause(true);
-        it.ends_by(move || operator.pause(false));
+        it.add_undo(move || operator.pause(false));
         Ok(())
     }
 
     async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
-        kubernetes.net().kill(kubernetes.api_host(), Death::Process);
+        kubernetes.net().kill(kubernetes.api_server_host(), KillMode::Process);
         it.add_async_undo(move || start_api_server(kubernetes.clone(), Arc::clone(&state)));
         Ok(())
     }
@@ -273,11 +274,11 @@ impl World for SimulatedWorld {
     async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
         state.lock().api_frozen = true;
-        kubernetes.net().pause(kubernetes.api_host());
+        kubernetes.net().pause(kubernetes.api_server_host());
         kubernetes.set_control_plane_frozen(true);
-        it.ends_by(move || {
+        it.add_undo(move || {
             state.lock().api_frozen = false;
-            kubernetes.net().resume(kubernetes.api_host());
+            kubernetes.net().resume(kubernetes.api_server_host());
             kubernetes.set_control_plane_frozen(false);
         });
         Ok(())
@@ -297,18 +298,18 @@ impl World for SimulatedWorld {
         self.pods.inject_network_fault(it, packets, &hosts)
     }
 
-    async fn power(&self, it: &ActiveFault, power: Power) -> WorldResult {
+    async fn power(&self, it: &ActiveFault, power: NodePowerState) -> WorldResult {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
         let fault = (it.victim.node.clone(), power);
         state.lock().nodes.push(fault.clone());
-        kubernetes.set_power(&fault.0, worst_power_state(&state, &fault.0));
-        it.ends_by(move || {
+        kubernetes.set_node_power(&fault.0, worst_power_state(&state, &fault.0));
+        it.add_undo(move || {
             let mut nodes = state.lock();
             if let Some(index) = nodes.nodes.iter().position(|it| *it == fault) {
                 nodes.nodes.swap_remove(index);
             }
             drop(nodes);
-            kubernetes.set_power(&fault.0, worst_power_state(&state, &fault.0));
+            kubernetes.set_node_power(&fault.0, worst_power_state(&state, &fault.0));
         });
         Ok(())
     }
@@ -319,18 +320,21 @@ impl World for SimulatedWorld {
     }
 }
 
-fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> Power {
+fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> NodePowerState {
     let state = state.lock();
-    let is_active = |power: &Power| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
-    let worst = [Power::Off, Power::KubeletDown, Power::OldFiles].into_iter().find(is_active);
-    worst.unwrap_or(Power::On)
+    let is_active =
+        |power: &NodePowerState| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
+    let worst = [NodePowerState::Off, NodePowerState::KubeletDown, NodePowerState::OldFiles]
+        .into_iter()
+        .find(is_active);
+    worst.unwrap_or(NodePowerState::On)
 }
 
 async fn start_api_server(
     kubernetes: Kubernetes,
     state: Arc<Mutex<ActiveFaultState>>,
 ) -> WorldResult {
-    let (net, host) = (kubernetes.net(), kubernetes.api_host());
+    let (net, host) = (kubernetes.net(), kubernetes.api_server_host());
     // A paused host cannot bind a port.
     net.resume(host);
     // The killed process may not have released the port yet.

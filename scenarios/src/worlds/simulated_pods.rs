@@ -23,7 +23,7 @@ pub enum PodBackend {
 }
 
 impl PodBackend {
-    pub(super) fn simulated(&self) -> Option<&SimPods> {
+    pub(super) fn simulated_pods(&self) -> Option<&SimPods> {
         match self {
             Self::Simulated(pods) => Some(pods),
             #[cfg(target_os = "linux")]
@@ -44,17 +44,17 @@ impl PodBackend {
         let pod = it.victim.pod.clone();
         match self {
             Self::Simulated(pods) => {
-                if let Some(host) = pods.runtime.host_of(NAMESPACE, &pod) {
+                if let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &pod) {
                     let net = pods.net.clone();
                     net.pause(host);
-                    it.ends_by(move || net.resume(host));
+                    it.add_undo(move || net.resume(host));
                 }
                 Ok(())
             }
             #[cfg(target_os = "linux")]
             Self::Processes(faults) => {
                 let for_undo = faults.clone();
-                it.ends_by(move || drop(for_undo.resume(NAMESPACE, &pod)));
+                it.add_undo(move || drop(for_undo.resume(NAMESPACE, &pod)));
                 ignore_not_found(faults.pause(NAMESPACE, &it.victim.pod))
             }
         }
@@ -77,10 +77,10 @@ impl PodBackend {
             {
                 let (for_undo, pod) = (faults.clone(), fault.victim.pod.clone());
                 fault.add_async_undo(move || {
-                    let plugged = ignore_not_found(for_undo.plug(NAMESPACE, &pod, true));
+                    let plugged = ignore_not_found(for_undo.set_link_up(NAMESPACE, &pod, true));
                     std::future::ready(plugged)
                 });
-                ignore_not_found(faults.plug(NAMESPACE, &fault.victim.pod, false))
+                ignore_not_found(faults.set_link_up(NAMESPACE, &fault.victim.pod, false))
             }
             #[cfg(target_os = "linux")]
             (Self::Processes(_), _) => Err(unsupported_error("")),
@@ -94,14 +94,15 @@ fn inject_simulated_network_fault(
     packets: NetworkFault,
     hosts: &[HostId],
 ) -> WorldResult {
-    let Some(host) = pods.runtime.host_of(NAMESPACE, &it.victim.pod) else { return Ok(()) };
+    let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &it.victim.pod) else { return Ok(()) };
     let (to_it, from_it) = match packets {
         NetworkFault::Lost { to, from } => (to, from),
         NetworkFault::Late => (true, true),
     };
-    let peers = pods.runtime.hosts_in(NAMESPACE).into_iter().filter(|peer| *peer != host);
+    let peers =
+        pods.runtime.pod_hosts_in_namespace(NAMESPACE).into_iter().filter(|peer| *peer != host);
     let links = peers.chain(hosts.iter().copied());
-    let only = it.victim.peer.as_ref().map(|peer| pods.runtime.host_of(NAMESPACE, &peer.pod));
+    let only = it.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
     let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
     let links = links.flat_map(|peer| [(to_it, peer, host), (from_it, host, peer)]);
     let links: Vec<(HostId, HostId)> =
@@ -113,7 +114,7 @@ fn inject_simulated_network_fault(
             NetworkFault::Late => net.set_extra_latency(*from, *to, SLOW_NETWORK_DELAY),
         }
     }
-    it.ends_by(move || {
+    it.add_undo(move || {
         for (from, to) in &links {
             match packets {
                 NetworkFault::Lost { .. } => net.heal(*from, *to),

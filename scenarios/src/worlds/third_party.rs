@@ -13,14 +13,14 @@ use simulator::world::{Interceptor, World};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    failed_to,
     process::{Busybox, OperatorCommands, OperatorProgram},
     simulated::OperatorStartResult,
+    world_setup_error,
 };
 use crate::report::reproduce;
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of lines shown from each end of the operator's log when it fails to start.
 const LOG_EXCERPT_LINES: usize = 5;
@@ -68,11 +68,12 @@ impl ThirdPartyOperator {
     ) -> OperatorStartResult {
         for crd in &self.crds {
             let name = &crd["metadata"]["name"];
-            let installed = world.with_api(|api| api.install_crd(world.clock().now(), crd.clone()));
-            installed.map_err(|why| failed_to(&format!("install {name}"), why))?;
+            let installed = world
+                .with_api_server_state(|api| api.install_crd(world.clock().now(), crd.clone()));
+            installed.map_err(|why| world_setup_error(&format!("install {name}"), why))?;
         }
         let operator = OperatorProgram::start(world, self.commands.clone(), Some(interceptor));
-        let operator = operator.map_err(|why| failed_to("start the operator", why))?;
+        let operator = operator.map_err(|why| world_setup_error("start the operator", why))?;
         if let Err(why) = self.wait_until_running(world, &operator).await {
             let lines = operator.last_lines();
             // Include the first lines too: a flag error is printed above the usage text.
@@ -92,8 +93,9 @@ impl ThirdPartyOperator {
     ) -> Result<(), String> {
         let (kind, started) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
         loop {
-            let served = world.with_api(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
-            let calls = operator.counter().calls().kubernetes;
+            let served = world
+                .with_api_server_state(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
+            let calls = operator.counter().counts().kubernetes;
             let missing = match served {
                 None => format!(
                     "no CRD defines kind {} in {}: check `install` and `cluster` in the adapter",
@@ -115,7 +117,7 @@ impl ThirdPartyOperator {
             if started.elapsed() > STARTUP_TIMEOUT {
                 return Err(format!("after {} s {missing}", STARTUP_TIMEOUT.as_secs()));
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(STARTUP_POLL_INTERVAL).await;
         }
     }
 }

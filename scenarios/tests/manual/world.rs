@@ -50,7 +50,7 @@ impl World {
         }
         let topology = options.places.volumes;
         let sim = SimWorld::start(simulation, options, Vec::new()).await.expect("a world");
-        sim.world.install_crd().expect("the CRDs");
+        sim.world.install_crds().expect("the CRDs");
         let operator = sim.world.start_operator(operator_options()).expect("an operator");
         let host = sim.world.net().add_host("user").expect("a host");
         let user = sim.world.kube_client(host, "kubectl", &CallCounter::default());
@@ -159,7 +159,7 @@ impl World {
                 .expect("a client")
         });
         let host =
-            self.sim.pods.host_of(namespace, &format!("{name}-0")).ok_or("no member runs")?;
+            self.sim.pods.pod_host_id(namespace, &format!("{name}-0")).ok_or("no member runs")?;
         let (member, counter) =
             (format!("{name}-0.{name}.{namespace}.svc.cluster.local"), CallCounter::default());
         let dial = self.sim.world.dial_etcd_with_tls(host, &member, 2379, &counter, tls.as_ref());

@@ -80,8 +80,8 @@ pub async fn backup_volume_files(stage: &Stage) -> Arc<InMemory> {
     let claims = stage.objects::<PersistentVolumeClaim>();
     let claim = claims.get("backups").await.expect("an answer");
     let volume = claim.spec.and_then(|spec| spec.volume_name);
-    let disk = stage.sim.pods.disk(&volume.expect("it is bound"));
-    disk.expect("a disk").files()
+    let disk = stage.sim.pods.persistent_volume_disk(&volume.expect("it is bound"));
+    disk.expect("a disk").non_etcd_files()
 }
 
 pub async fn delete_cluster_and_wait(stage: &Stage) {
@@ -330,12 +330,12 @@ fn a_bucket_that_asks_for_checksums_and_encryption_gets_them() {
         let fields = json!({"checksums": true, "serverSideEncryption": "AES256"});
         let store = create_cluster_with_bucket(&stage, 1, fields).await;
         let rules = [UploadRule::Retention, UploadRule::Encryption];
-        store.bucket().set_rules(&rules);
+        store.bucket().set_upload_rules(&rules);
         create_backup(&stage, "b", json!({"clusterRef": {"name": "demo"}})).await;
         wait_for_backup(&stage, "b").await;
         // If the required field is not set, the status message names it.
         for (rule, field) in rules.into_iter().zip(["checksums: true", "serverSideEncryption"]) {
-            store.bucket().set_rules(&[rule]);
+            store.bucket().set_upload_rules(&[rule]);
             let name = format!("without-{}", field.len());
             let s3 = json!({
                 "bucket": "backups", "endpoint": "http://store.example:9000",

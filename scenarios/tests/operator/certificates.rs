@@ -23,7 +23,7 @@ impl Stage {
     async fn store_user_certificate(&self, name: &str) -> TlsClient {
         let (now, names) = (self.sim.world.clock().now(), [name.to_owned()]);
         let signers = ClusterCas::new("corp", now).expect("authorities");
-        let made = ActiveCertificates::initial(&DesiredCertificates {
+        let made = ActiveCertificates::issue_initial(&DesiredCertificates {
             signers: &signers,
             own: None,
             names: &names,
@@ -52,7 +52,7 @@ impl Stage {
 
     async fn accepts_client(&self, client: &TlsClient) -> bool {
         // The pod is restarting.
-        let Some(host) = self.sim.pods.host_of("default", "demo-0") else {
+        let Some(host) = self.sim.pods.pod_host_id("default", "demo-0") else {
             return false;
         };
         let (address, counter) = ("demo-0.demo.default.svc.cluster.local", CallCounter::default());
@@ -98,7 +98,8 @@ fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
         stage.until("demo", |status| status["endpoints"] == over_tls).await;
 
         stage.until_ready(3).await;
-        let explained = explain(&operator.backend(), "cluster.local", "default", "demo").await;
+        let explained =
+            explain(&operator.create_api_clients(), "cluster.local", "default", "demo").await;
         let explained = explained.expect("an explanation");
         let text = explained.to_string();
         let shows = "tls     presents a certificate issued by CN=corp-ca-";

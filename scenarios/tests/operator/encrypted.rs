@@ -244,7 +244,7 @@ fn nothing_is_stored_while_the_encryption_spec_is_invalid() {
 
         edit_spec_and_write(&stage, key.cluster_spec(), "at that time").await;
         assert!(wait_for_backup(&stage, "b").await.is_encrypted());
-        let time = stage.operator.backend().clock.now();
+        let time = stage.operator.create_api_clients().clock.now();
         edit_spec_and_write(&stage, json!({}), "later").await;
         store_private_keys(&stage, &[&key]).await;
         set_identity_secret_ref(&stage).await;

@@ -13,7 +13,7 @@ use operator::tls::{
     split_pem_bundle,
 };
 use serde_json::json;
-use simulator::{determinism::simulate, net::Death, world::CallCounter};
+use simulator::{determinism::simulate, net::KillMode, world::CallCounter};
 use tokio::time::sleep;
 
 use crate::stage::{Stage, options};
@@ -58,7 +58,7 @@ impl Stage {
         let signers = ClusterCas { clients: both("tls", "next"), peers: both("peer", "next-peer") };
         let names = ["demo-client.default.svc.cluster.local", "localhost"].map(str::to_owned);
         let then = self.sim.world.clock().now() - SignedDuration::from_hours(24 * 370);
-        let old = ActiveCertificates::initial(&DesiredCertificates {
+        let old = ActiveCertificates::issue_initial(&DesiredCertificates {
             signers: &signers,
             own: None,
             names: &names,
@@ -113,7 +113,7 @@ fn restarted_operator_renews_expired_certificates() {
         stage.until_ready(3).await;
         assert!(stage.can_client_write().await);
 
-        operator.kill(Death::Process);
+        operator.kill(KillMode::Process);
         stage.expire_all_certificates().await;
         // Wait for the kubelets to refresh the mounted Secrets.
         sleep(Duration::from_secs(180)).await;

@@ -9,7 +9,8 @@ use simulator::{determinism::simulate, world::Operator};
 use crate::stage::Stage;
 
 async fn explain_cluster(operator: &Operator) -> Explanation {
-    let explained = explain(&operator.backend(), "cluster.local", "default", "demo").await;
+    let explained =
+        explain(&operator.create_api_clients(), "cluster.local", "default", "demo").await;
     explained.expect("an explanation")
 }
 

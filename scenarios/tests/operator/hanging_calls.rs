@@ -75,7 +75,7 @@ fn assert_status_tracks_pods(kubernetes_too: bool) {
                 kubernetes_too,
             });
             let world = &stage.sim.world;
-            let started = world.start_operator_on(options("only"), Some(way.clone()));
+            let started = world.start_intercepted_operator(options("only"), Some(way.clone()));
             let _operator = started.expect("it starts");
             stage.create("demo", 3).await;
             stage.until_ready(3).await;

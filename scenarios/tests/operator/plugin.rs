@@ -14,7 +14,7 @@ use crate::{
 
 pub fn plugin_session(stage: &Stage) -> Session {
     Session {
-        backend: stage.operator.backend(),
+        backend: stage.operator.create_api_clients(),
         domain: "cluster.local".to_owned(),
         namespace: "default".to_owned(),
         context: None,

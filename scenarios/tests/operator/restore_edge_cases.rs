@@ -226,7 +226,7 @@ async fn data_dirs(stage: &Stage) -> Vec<String> {
     let claims = stage.objects::<PersistentVolumeClaim>();
     let claim = claims.get(&stage.claim_of(0).await).await;
     let volume = claim.expect("a claim").spec.and_then(|it| it.volume_name);
-    let disk = stage.sim.pods.disk(&volume.expect("it is bound"));
+    let disk = stage.sim.pods.persistent_volume_disk(&volume.expect("it is bound"));
     disk.expect("a disk").data_dirs()
 }
 

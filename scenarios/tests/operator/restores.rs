@@ -21,7 +21,7 @@ use operator::api::{EtcdBackup, EtcdCluster, EtcdUser};
 use serde_json::{Value, json};
 use simulator::{
     determinism::simulate,
-    kubernetes::kubelet::Power,
+    kubernetes::kubelet::NodePowerState,
     world::{InjectedError, InterceptDecision, Interceptor, OutgoingCall},
 };
 use tokio::time::sleep;
@@ -401,12 +401,12 @@ fn member_that_missed_a_restore_cannot_bring_back_old_data() {
         stage.put(0, "later", "lost").await;
         let pod = stage.objects::<Pod>().get("demo-2").await.unwrap();
         let node = pod.spec.unwrap().node_name.unwrap();
-        stage.sim.world.set_power(&node, Power::KubeletDown);
+        stage.sim.world.set_node_power(&node, NodePowerState::KubeletDown);
         let earlier = restore_in_place(&stage, "b").await;
         let other = async || stage.status().await["clusterID"] != earlier.as_str();
         wait_up_to_hours(&stage, "restored", other).await;
         sleep(Duration::from_secs(60)).await;
-        stage.sim.world.set_power(&node, Power::On);
+        stage.sim.world.set_node_power(&node, NodePowerState::On);
         stage.until_settled(3).await;
         for member in 0..3 {
             assert_eq!(stage.get(member, "kept").await.as_deref(), Some("yes"));

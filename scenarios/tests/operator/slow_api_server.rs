@@ -37,8 +37,11 @@ fn an_operator_leads_and_scales_though_each_answer_takes_more_than_a_second() {
     simulate(5, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let wire = Arc::new(SlowApiServer(Duration::from_millis(1200)));
-        let _operator =
-            stage.sim.world.start_operator_on(options("first"), Some(wire)).expect("an address");
+        let _operator = stage
+            .sim
+            .world
+            .start_intercepted_operator(options("first"), Some(wire))
+            .expect("an address");
         stage.create("demo", 1).await;
         stage.until_ready(1).await;
         stage.scale(3).await;
@@ -77,7 +80,8 @@ fn hanging_request_times_out_within_seconds() {
         let stage = Stage::set(&simulation).await;
         let wire = Arc::new(HangFirstRead(AtomicBool::new(false)));
         let world = &stage.sim.world;
-        let started = world.start_operator_on(Options::default(), Some(Arc::clone(&wire) as _));
+        let started =
+            world.start_intercepted_operator(Options::default(), Some(Arc::clone(&wire) as _));
         let _operator = started.expect("an address");
         let began = Instant::now();
         stage.create("demo", 1).await;
@@ -107,7 +111,8 @@ fn hanging_watch_request_is_retried() {
         let stage = Stage::set(&simulation).await;
         let wire = Arc::new(HangNextWatch(AtomicBool::new(false)));
         let world = &stage.sim.world;
-        let started = world.start_operator_on(Options::default(), Some(Arc::clone(&wire) as _));
+        let started =
+            world.start_intercepted_operator(Options::default(), Some(Arc::clone(&wire) as _));
         let _operator = started.expect("an address");
         stage.create("demo", 3).await;
         stage.until_ready(3).await;

@@ -122,7 +122,7 @@ fn unambiguous_misspellings_are_accepted() {
 
 /// Returns the EtcdCluster CRD: the current one or, if `is_old`, one without TLS and backup fields.
 fn cluster_crd(is_old: bool) -> CustomResourceDefinition {
-    let mut crd = json!(operator::crd());
+    let mut crd = json!(operator::cluster_crd());
     if is_old {
         let schema = "/spec/versions/0/schema/openAPIV3Schema/properties";
         let mut drop = |part: &str, fields: &[&str]| {

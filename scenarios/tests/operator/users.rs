@@ -81,7 +81,7 @@ impl Stage {
 
     /// Writes `key` on the first member, using `tls` if given.
     async fn write_key(&self, tls: Option<&TlsClient>, key: &str) -> Result<(), String> {
-        let host = self.sim.pods.host_of("default", "demo-0").expect("a pod");
+        let host = self.sim.pods.pod_host_id("default", "demo-0").expect("a pod");
         let address = "demo-0.demo.default.svc.cluster.local";
         let counter = CallCounter::default();
         let dial = self.sim.world.dial_etcd_with_tls(host, address, 2379, &counter, tls);

@@ -12,7 +12,7 @@ use raft::eraftpb::{Entry, EntryType, HardState};
 use super::{
     disk::{DataDir, DataDirIdentity},
     identity,
-    member::{decode_change, decode_command, decode_snapshot, encode_change},
+    member::{decode_command, decode_membership_change, decode_snapshot, encode_membership_change},
     membership::{Change, Membership},
     raft_log::{LogWrite, RaftLog},
     state::ReplicatedState,
@@ -65,7 +65,7 @@ pub(super) fn replay(data: &DataDir, quirks: Quirks, max_learners: usize) -> Rep
     let mut state =
         if snapshot.is_empty() { ReplicatedState::default() } else { decode_snapshot(snapshot) };
     state.cluster = data.identity.map_or(state.cluster, |identity| identity.cluster);
-    for entry in data.log.committed_after_snapshot() {
+    for entry in data.log.committed_entries_to_replay() {
         apply_entry(&mut state, &entry, quirks, max_learners);
     }
     state
@@ -73,8 +73,8 @@ pub(super) fn replay(data: &DataDir, quirks: Quirks, max_learners: usize) -> Rep
 
 fn apply_entry(state: &mut ReplicatedState, entry: &Entry, quirks: Quirks, max_learners: usize) {
     if entry.get_entry_type() == EntryType::EntryConfChange {
-        let (_, change, _) = decode_change(entry);
-        if state.members.validate(&change, max_learners).is_ok() {
+        let (_, change, _) = decode_membership_change(entry);
+        if state.members.validate_change(&change, max_learners).is_ok() {
             state.members.apply(change);
         }
     } else if !entry.data.is_empty() {
@@ -109,7 +109,7 @@ pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
 }
 
 fn conf_change_entry(change: &Change, index: u64, term: u64) -> Entry {
-    let data = encode_change(change, 0)
+    let data = encode_membership_change(change, 0)
         .write_to_bytes()
         .expect("a message without required fields can always be written");
     let mut entry = Entry { index, term, data, ..Entry::default() };

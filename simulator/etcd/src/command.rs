@@ -97,7 +97,7 @@ pub(super) struct ConfChangeContext {
 
 /// The complete applied state, sent as a Raft snapshot to members that lag too far behind.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct StateDump {
+pub(super) struct ReplicatedStateDump {
     #[prost(message, repeated, tag = "1")]
     pub(super) members: Vec<PbMember>,
     #[prost(uint64, repeated, tag = "2")]
@@ -109,7 +109,7 @@ pub(super) struct StateDump {
     #[prost(int64, tag = "5")]
     pub(super) compacted: i64,
     #[prost(message, repeated, tag = "6")]
-    pub(super) versions: Vec<VersionDump>,
+    pub(super) versions: Vec<KeyVersionDump>,
     #[prost(message, repeated, tag = "7")]
     pub(super) leases: Vec<LeaseDump>,
     /// The IDs of members with a NOSPACE alarm.
@@ -131,7 +131,7 @@ pub(super) struct StateDump {
 
 /// One revision of one key (a write or a deletion), as encoded in a Raft snapshot.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct VersionDump {
+pub(super) struct KeyVersionDump {
     #[prost(int64, tag = "1")]
     pub(super) position: i64,
     #[prost(bool, tag = "2")]

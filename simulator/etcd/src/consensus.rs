@@ -17,7 +17,7 @@ use super::{
 /// The maximum size of a Raft append message. Larger batches are split.
 const MAX_MESSAGE_BYTES: u64 = 512 * 1024;
 
-pub(super) struct Consensus {
+pub(super) struct RaftNode {
     node: RawNode<RaftLog>,
     dir: Dir,
     seed: u64,
@@ -57,7 +57,7 @@ pub(super) enum RaftPanic {
     LogLost { commit: u64, last: u64 },
 }
 
-impl Consensus {
+impl RaftNode {
     /// Starts Raft on `log`. `applied` is the last index that the caller has applied, and `members` lists the voters
     /// and learners as of that index.
     pub(super) fn start(
@@ -122,7 +122,7 @@ impl Consensus {
     }
 
     /// Advances Raft's clock by `ticks`, which must be less than the election timeout.
-    pub(super) fn skip_ticks(&mut self, ticks: usize) {
+    pub(super) fn fast_forward_ticks(&mut self, ticks: usize) {
         for _ in 0..ticks {
             self.tick();
         }
@@ -169,7 +169,7 @@ impl Consensus {
     }
 
     /// Requests the index that a linearizable read must wait for (ReadIndex).
-    pub(super) fn read_index(&mut self, context: Vec<u8>) {
+    pub(super) fn request_read_index(&mut self, context: Vec<u8>) {
         self.node.read_index(context);
     }
 
@@ -181,19 +181,19 @@ impl Consensus {
         self.node.report_unreachable(peer);
     }
 
-    pub(super) fn report_snapshot(&mut self, peer: u64, arrived: bool) {
+    pub(super) fn report_snapshot_status(&mut self, peer: u64, arrived: bool) {
         let status = if arrived { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
         self.node.report_snapshot(peer, status);
     }
 
-    pub(super) fn apply_change(&mut self, change: &ConfChange) {
+    pub(super) fn apply_conf_change(&mut self, change: &ConfChange) {
         self.node
             .apply_conf_change(change)
             .expect("one member changes at a time, and the last voter is never removed");
         self.set_seeded_election_timeout();
     }
 
-    pub(super) fn advance_applied(&mut self, index: u64) {
+    pub(super) fn advance_applied_index(&mut self, index: u64) {
         self.node.advance_apply_to(index);
     }
 

@@ -40,24 +40,24 @@ impl DataDirSummary {
 impl Disk {
     /// Returns a summary of each usable data directory on the disk.
     #[must_use]
-    pub fn contents(&self) -> Vec<DataDirSummary> {
+    pub fn data_dir_summaries(&self) -> Vec<DataDirSummary> {
         self.map_data_dirs(summarize_data_dir).into_iter().flatten().collect()
     }
 
     /// Whether an uncorrupted Raft log on this disk has `entry`. An entry that was already compacted counts as present.
     #[must_use]
     pub fn contains_entry(&self, entry: &LogEntryId) -> bool {
-        let has = |dir: &DataDir| is_usable(dir) && has_entry(&dir.log, entry);
+        let has = |dir: &DataDir| is_usable_data_dir(dir) && has_entry(&dir.log, entry);
         self.map_data_dirs(has).contains(&true)
     }
 }
 
-fn is_usable(dir: &DataDir) -> bool {
+fn is_usable_data_dir(dir: &DataDir) -> bool {
     !dir.corrupt && !dir.corrupt_database && !dir.damaged
 }
 
 fn summarize_data_dir(dir: &DataDir) -> Option<DataDirSummary> {
-    let identity = dir.identity.filter(|_| is_usable(dir))?;
+    let identity = dir.identity.filter(|_| is_usable_data_dir(dir))?;
     let index = dir.log.hard_state().commit;
     Some(DataDirSummary {
         member: identity.member,
@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn longer_log_contains_the_entries_of_a_shorter_one() {
         let (short, long) = (disk_with_entries(&[1, 1], ""), disk_with_entries(&[1, 1, 2], ""));
-        let mark = |disk: &Disk| disk.contents()[0].committed.clone();
+        let mark = |disk: &Disk| disk.data_dir_summaries()[0].committed.clone();
         assert!(long.contains_entry(&mark(&short)));
         assert!(!short.contains_entry(&mark(&long)));
     }
@@ -126,24 +126,24 @@ mod tests {
     #[test]
     fn logs_that_diverge_within_a_term_are_distinguished() {
         let (one, other) = (disk_with_entries(&[1, 2], "a"), disk_with_entries(&[1, 2], "b"));
-        assert!(!one.contains_entry(&other.contents()[0].committed));
+        assert!(!one.contains_entry(&other.data_dir_summaries()[0].committed));
     }
 
     #[test]
     fn a_log_that_fails_its_checksum_is_no_data() {
         let disk = disk_with_entries(&[1], "");
-        let mark = disk.contents()[0].committed.clone();
-        disk.corrupt();
-        assert_eq!((disk.contents(), disk.contains_entry(&mark)), (vec![], false));
+        let mark = disk.data_dir_summaries()[0].committed.clone();
+        disk.corrupt_wal();
+        assert_eq!((disk.data_dir_summaries(), disk.contains_entry(&mark)), (vec![], false));
     }
 
     #[test]
     fn a_rolled_back_disk_has_the_earlier_log_and_is_marked() {
         let (snapshot, current) =
             (disk_with_entries(&[1, 1], ""), disk_with_entries(&[1, 1, 2], ""));
-        assert!(!current.contents()[0].is_rolled_back);
+        assert!(!current.data_dir_summaries()[0].is_rolled_back);
         current.roll_back_to(&snapshot);
-        let contents = &current.contents()[0];
+        let contents = &current.data_dir_summaries()[0];
         assert_eq!((contents.committed.index, contents.is_rolled_back), (2, true));
     }
 
@@ -152,7 +152,7 @@ mod tests {
         let disk = disk_with_entries(&[1], "");
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
         Dir::locate(&disks, "/data/1").update(|dir| dir.damaged = true);
-        assert_eq!(disk.without_bit_flips().contents().len(), 1);
-        assert_eq!(disk.contents(), []);
+        assert_eq!(disk.without_bit_flips().data_dir_summaries().len(), 1);
+        assert_eq!(disk.data_dir_summaries(), []);
     }
 }

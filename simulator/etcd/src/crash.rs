@@ -10,7 +10,7 @@ use super::version::Version;
 pub(super) const PANIC_EXIT_CODE: i32 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Crash {
+pub(super) enum EtcdPanic {
     /// The leader's commit index is beyond the end of this member's log, so data was lost.
     LogLost {
         commit: u64,
@@ -21,7 +21,7 @@ pub(super) enum Crash {
     },
 }
 
-impl fmt::Display for Crash {
+impl fmt::Display for EtcdPanic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::LogLost { commit, last } => write!(
@@ -34,7 +34,7 @@ impl fmt::Display for Crash {
     }
 }
 
-impl Crash {
+impl EtcdPanic {
     /// Returns the lines that etcd `version` prints for this panic.
     pub(super) fn output_lines(&self, version: Version, time: impl fmt::Display) -> Vec<String> {
         let old = version < Version::new(3, 6, 0);
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn log_tail_contains_the_panic_message() {
-        let crash = Crash::LogLost { commit: 9, last: 0 };
+        let crash = EtcdPanic::LogLost { commit: 9, last: 0 };
         for version in [Version::new(3, 5, 21), Version::new(3, 6, 16)] {
             let text = crash.output_lines(version, "now").join("\n");
             let end = &text[text.len() - 2000..];

@@ -16,7 +16,7 @@ use prost::Message as _;
 
 use super::{
     auth::AuthStore,
-    command::{LeaseDump, StateDump, VersionDump},
+    command::{KeyVersionDump, LeaseDump, ReplicatedStateDump},
     state::{ALARM_CORRUPT, ALARM_NO_SPACE, ReplicatedState},
     store,
     version::Version,
@@ -32,7 +32,7 @@ const SIMULATOR_BUCKET: &str = "simulated";
 
 const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 const STORAGE_VERSION_KEY: &str = "storageVersion";
-const PADDING_BYTES_KEY: &str = "madeUp";
+const SYNTHETIC_DATA_SIZE_KEY: &str = "madeUp";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DecodeStateError {
@@ -42,7 +42,7 @@ pub(super) enum DecodeStateError {
     Row(&'static str),
 }
 
-fn row(key: &str, value: impl Into<Vec<u8>>) -> Row {
+fn new_bucket_row(key: &str, value: impl Into<Vec<u8>>) -> Row {
     let value: Vec<u8> = value.into();
     Row { key: key.to_owned().into(), value: value.into() }
 }
@@ -59,7 +59,7 @@ pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) 
         writer.end_bucket(name);
         pages.extend_from_slice(&writer.take_pages());
     };
-    bucket(KEY_BUCKET, &mut state.store.rows());
+    bucket(KEY_BUCKET, &mut state.store.database_rows());
     let leases = state.leases.iter().map(|(&id, &granted)| Lease { id, granted, left: 0 });
     let mut leases: Vec<Row> = leases.map(|it| it.to_row()).collect();
     // Rows must be in byte order, which differs from numeric order for negative IDs.
@@ -70,16 +70,17 @@ pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) 
     alarms.sort_by(|one, other| one.key.cmp(&other.key));
     bucket(ALARM_BUCKET, &mut alarms.into_iter());
     let version = state.cluster_version.iter();
-    let version = version.map(|it| row(CLUSTER_VERSION_KEY, it.as_bytes()));
+    let version = version.map(|it| new_bucket_row(CLUSTER_VERSION_KEY, it.as_bytes()));
     bucket(CLUSTER_BUCKET, &mut version.into_iter());
-    bucket(AUTH_BUCKET, &mut state.auth.auth_rows().into_iter());
+    bucket(AUTH_BUCKET, &mut state.auth.auth_bucket_rows().into_iter());
     bucket(USERS_BUCKET, &mut state.auth.user_rows());
     bucket(ROLES_BUCKET, &mut state.auth.role_rows());
     for name in EMPTY_BUCKETS {
         bucket(name, &mut std::iter::empty());
     }
     if state.store.synthetic_bytes() > 0 {
-        let synthetic = row(PADDING_BYTES_KEY, state.store.synthetic_bytes().to_be_bytes());
+        let synthetic =
+            new_bucket_row(SYNTHETIC_DATA_SIZE_KEY, state.store.synthetic_bytes().to_be_bytes());
         bucket(SIMULATOR_BUCKET, &mut std::iter::once(synthetic));
     }
     let (last, head) = writer.finish();
@@ -95,15 +96,17 @@ fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
     let compacted = Revision { main: state.store.compacted(), ..Revision::default() };
     let mut rows = Vec::new();
     if compacted.main > 0 {
-        rows.push(row(FINISHED_COMPACTION_KEY, compacted.to_bytes()));
-        rows.push(row(SCHEDULED_COMPACTION_KEY, compacted.to_bytes()));
+        rows.push(new_bucket_row(FINISHED_COMPACTION_KEY, compacted.to_bytes()));
+        rows.push(new_bucket_row(SCHEDULED_COMPACTION_KEY, compacted.to_bytes()));
     }
-    rows.extend(format.map(|it| row(STORAGE_VERSION_KEY, it.to_cluster_version().to_string())));
+    rows.extend(
+        format.map(|it| new_bucket_row(STORAGE_VERSION_KEY, it.to_cluster_version().to_string())),
+    );
     rows
 }
 
 /// Decodes a database file into its state and the revision at which the caller must still compact that state.
-pub(super) fn decode_database(file: &[u8]) -> Result<(StateDump, i64), DecodeStateError> {
+pub(super) fn decode_database(file: &[u8]) -> Result<(ReplicatedStateDump, i64), DecodeStateError> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");
     let read = async {
@@ -121,15 +124,22 @@ async fn read_bucket(database: &Database, name: &str) -> Result<Vec<Row>, ReadEr
     Ok(found)
 }
 
-async fn read_state_dump(database: &Database) -> Result<(StateDump, i64), DecodeStateError> {
-    let mut dump = StateDump { revision: 1, compacted: -1, ..StateDump::default() };
+async fn read_state_dump(
+    database: &Database,
+) -> Result<(ReplicatedStateDump, i64), DecodeStateError> {
+    let mut dump =
+        ReplicatedStateDump { revision: 1, compacted: -1, ..ReplicatedStateDump::default() };
     for row in read_bucket(database, KEY_BUCKET).await? {
         let at = Revision::from_bytes(&row.key)?;
         let (kv, is_damaged) =
             store::decode_row(at, &row).ok_or(DecodeStateError::Row(KEY_BUCKET))?;
         dump.is_damaged |= is_damaged;
         dump.revision = at.main;
-        dump.versions.push(VersionDump { position: at.sub, deleted: at.is_deletion, kv: Some(kv) });
+        dump.versions.push(KeyVersionDump {
+            position: at.sub,
+            deleted: at.is_deletion,
+            kv: Some(kv),
+        });
     }
     for row in read_bucket(database, LEASE_BUCKET).await? {
         let lease = Lease::decode(row.value).map_err(|_| DecodeStateError::Row(LEASE_BUCKET))?;
@@ -229,7 +239,7 @@ mod tests {
             let (dump, scheduled) =
                 decode_database(&encode_database(&state, None)).expect("a state");
             assert_eq!(scheduled, 3);
-            assert_eq!(ReplicatedState::from_dump(dump), state);
+            assert_eq!(ReplicatedState::from_snapshot_dump(dump), state);
         }
     }
 

@@ -112,7 +112,7 @@ impl Disk {
 
     /// Returns the files outside etcd data directories, such as backups.
     #[must_use]
-    pub fn files(&self) -> Arc<InMemory> {
+    pub fn non_etcd_files(&self) -> Arc<InMemory> {
         Arc::clone(&self.inner.lock().files)
     }
 
@@ -130,7 +130,7 @@ impl Disk {
     }
 
     /// Corrupts every write-ahead log on the disk, so that the next start fails with a checksum error.
-    pub fn corrupt(&self) {
+    pub fn corrupt_wal(&self) {
         for dir in self.inner.lock().dirs.values_mut() {
             dir.corrupt = true;
         }
@@ -143,12 +143,12 @@ impl Disk {
         }
     }
 
-    pub fn set_sync_time(&self, time: Duration) {
+    pub fn set_fsync_latency(&self, time: Duration) {
         self.inner.lock().sync_time = time;
     }
 
-    pub fn reset_sync_time(&self) {
-        self.set_sync_time(DEFAULT_SYNC_DELAY);
+    pub fn reset_fsync_latency(&self) {
+        self.set_fsync_latency(DEFAULT_SYNC_DELAY);
     }
 
     /// Sets whether the disk is full. A member that writes to a full disk exits.
@@ -158,7 +158,7 @@ impl Disk {
 
     /// Whether the disk has no etcd write-ahead log.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub fn has_no_wal(&self) -> bool {
         self.inner.lock().dirs.values().all(|dir| dir.identity.is_none())
     }
 
@@ -200,7 +200,7 @@ impl Disk {
 
     /// Returns the member and cluster IDs of the data directory at `path`, relative to the mount.
     #[must_use]
-    pub fn identity(&self, path: &str) -> Option<(u64, u64)> {
+    pub fn member_and_cluster_ids(&self, path: &str) -> Option<(u64, u64)> {
         let content = self.inner.lock();
         let identity = content.dirs.get(path)?.identity?;
         Some((identity.member, identity.cluster))
@@ -249,7 +249,7 @@ impl Dir {
         self.disk.inner.lock().dirs.get(&self.path).cloned().unwrap_or_default()
     }
 
-    pub(super) fn sync_time(&self) -> Duration {
+    pub(super) fn fsync_latency(&self) -> Duration {
         self.disk.inner.lock().sync_time
     }
 
@@ -284,8 +284,8 @@ mod tests {
         let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
         Dir::locate(&disks, "/var/lib/etcd/data")
             .create(DataDir { identity, ..DataDir::default() });
-        assert!(outer.is_empty());
-        assert_eq!(inner.identity("data"), Some((1, 2)));
+        assert!(outer.has_no_wal());
+        assert_eq!(inner.member_and_cluster_ids("data"), Some((1, 2)));
     }
 
     #[test]
@@ -294,7 +294,7 @@ mod tests {
         let disks = BTreeMap::from([("/var/lib/et".to_owned(), disk.clone())]);
         let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
         Dir::locate(&disks, "/var/lib/etcd").create(DataDir { identity, ..DataDir::default() });
-        assert!(disk.is_empty());
+        assert!(disk.has_no_wal());
     }
 
     #[test]

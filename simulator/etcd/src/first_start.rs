@@ -19,7 +19,7 @@ use super::{
     version::Version,
 };
 use crate::{
-    peers::protocol::{PeerReply, PeerRequest, PeerResponse, RequestKind},
+    peers::protocol::{EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse},
     url_comparison::check_urls_equal,
 };
 
@@ -27,7 +27,7 @@ use crate::{
 type InitialCluster = BTreeMap<String, Vec<Url>>;
 
 /// Timeout for asking one peer whether this member, which is about to bootstrap, has already been bootstrapped.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
+const BOOTSTRAP_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -67,8 +67,8 @@ async fn bootstrap_new_cluster(
 ) -> Result<DataDir, String> {
     let members = initial_members(cluster, &config.token);
     let own = members.iter().find(|member| member.name == config.name).map_or(0, |it| it.id);
-    let peers = remote_urls(cluster, &config.name);
-    let remote = fetch_remote_members(process, config, &peers, BOOTSTRAP_TIMEOUT).await;
+    let peers = other_members_peer_urls(cluster, &config.name);
+    let remote = fetch_remote_members(process, config, &peers, BOOTSTRAP_CHECK_TIMEOUT).await;
     let known = remote.and_then(|(members, _)| members.into_iter().find(|member| member.id == own));
     if known.is_some_and(|member| !member.client_ur_ls.is_empty()) {
         return Err(format!("member {own:x} has already been bootstrapped"));
@@ -85,24 +85,24 @@ async fn join_existing(
     version: Version,
     cluster: &InitialCluster,
 ) -> Result<DataDir, String> {
-    let peers = remote_urls(cluster, &config.name);
+    let peers = other_members_peer_urls(cluster, &config.name);
     let remote = fetch_remote_members(process, config, &peers, MEMBER_LIST_TIMEOUT).await;
     let (existing, cluster_id) = remote.ok_or(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
          the given URLs",
     )?;
-    let matched = match_members(process, &existing, cluster).await.map_err(|error| {
+    let matched = member_ids_by_name(process, &existing, cluster).await.map_err(|error| {
         format!("error validating peerURLs {}: {error}", describe_cluster(cluster_id, &existing))
     })?;
     let own = *matched.get(&config.name).ok_or_else(|| format!("no ID for {:?}", config.name))?;
-    check_versions(process, config, version, &existing, own).await?;
+    check_version_with_peers(process, config, version, &existing, own).await?;
     process.trace(format_args!("joins cluster {cluster_id:x}"));
     Ok(join(own, cluster_id, &existing))
 }
 
 /// Maps each name in `--initial-cluster` to the ID of the `existing` member that has the same peer URLs. URLs count as
 /// the same if they are equal or resolve to the same addresses.
-async fn match_members(
+async fn member_ids_by_name(
     process: &Process,
     existing: &[PbMember],
     cluster: &InitialCluster,
@@ -138,7 +138,7 @@ async fn match_members(
 }
 
 /// Asks each other member for the cluster version. Fails if none reports one, or if it is newer than `version`.
-async fn check_versions(
+async fn check_version_with_peers(
     process: &Process,
     config: &Config,
     version: Version,
@@ -149,7 +149,8 @@ async fn check_versions(
     let mut compatible = false;
     for member in existing.iter().filter(|member| member.id != own) {
         for url in member.peer_ur_ls.iter().filter_map(|url| Url::parse(url).ok()) {
-            let Some(reply) = query_peer(process, config, &url, RequestKind::Version, limit).await
+            let Some(reply) =
+                query_peer(process, config, &url, PeerOperation::Version, limit).await
             else {
                 continue;
             };
@@ -170,9 +171,9 @@ async fn query_peer(
     process: &Process,
     config: &Config,
     url: &Url,
-    kind: RequestKind,
+    kind: PeerOperation,
     limit: Option<Duration>,
-) -> Option<PeerReply> {
+) -> Option<EncodedPeerResponse> {
     let request = PeerRequest::new(kind, 0, 0, 0);
     let response = send_to_url(process, url, &request, config.peer_dial_timeout());
     match limit {
@@ -189,7 +190,8 @@ async fn fetch_remote_members(
     limit: Duration,
 ) -> Option<(Vec<PbMember>, u64)> {
     for url in urls {
-        let Some(reply) = query_peer(process, config, url, RequestKind::Members, Some(limit)).await
+        let Some(reply) =
+            query_peer(process, config, url, PeerOperation::Members, Some(limit)).await
         else {
             let address = format!("{url}/members");
             process.log(LogLevel::Warn, "failed to get cluster response", &[("address", &address)]);
@@ -236,7 +238,7 @@ async fn check_advertised_peer_urls(
     ))
 }
 
-fn remote_urls(cluster: &InitialCluster, own: &str) -> Vec<Url> {
+fn other_members_peer_urls(cluster: &InitialCluster, own: &str) -> Vec<Url> {
     let peers = cluster.iter().filter(|(name, _)| name.as_str() != own);
     let mut urls: Vec<Url> = peers.flat_map(|(_, urls)| urls.clone()).collect();
     urls.sort();

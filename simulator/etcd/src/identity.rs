@@ -12,7 +12,7 @@ pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u6
     if let Some(second) = added_at {
         text += &second.to_string();
     }
-    sha1_prefix(text.as_bytes())
+    sha1_first_eight_bytes(text.as_bytes())
 }
 
 #[must_use]
@@ -20,10 +20,10 @@ pub fn cluster_id(members: impl IntoIterator<Item = u64>) -> u64 {
     let mut ids: Vec<u64> = members.into_iter().collect();
     ids.sort_unstable();
     let bytes: Vec<u8> = ids.into_iter().flat_map(u64::to_be_bytes).collect();
-    sha1_prefix(&bytes)
+    sha1_first_eight_bytes(&bytes)
 }
 
-fn sha1_prefix(data: &[u8]) -> u64 {
+fn sha1_first_eight_bytes(data: &[u8]) -> u64 {
     Sha1::digest(data).iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
 

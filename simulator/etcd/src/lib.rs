@@ -55,7 +55,7 @@ use std::{collections::BTreeMap, sync::Arc};
 pub use crate::status_snapshot::StatusSnapshot;
 pub use contents::{DataDirSummary, LogEntryId};
 pub use disk::Disk;
-pub use process::{Exit, Running};
+pub use process::{ProcessExit, ProcessHandle};
 pub use restore::{RestoreError, restore};
 pub use version::{ParseVersionError, Quirks, Version};
 
@@ -66,7 +66,7 @@ use simulator_net::{HostId, Net, Resolve, clock::Clock, trace::Trace};
 
 /// The arguments, environment, files and disks that a member is started with.
 #[derive(Clone, Debug)]
-pub struct Launch {
+pub struct LaunchOptions {
     /// The command line. The leading program name is optional.
     pub argv: Vec<String>,
     pub env: BTreeMap<String, String>,
@@ -80,7 +80,7 @@ pub struct Launch {
     pub label: String,
 }
 
-impl Launch {
+impl LaunchOptions {
     /// Returns the host of the first `--listen-client-urls` entry, with `localhost` as `127.0.0.1`, or `None` if the
     /// configuration is invalid.
     #[must_use]
@@ -98,11 +98,11 @@ pub fn launch(
     host: HostId,
     clock: Clock,
     trace: Trace,
-    launch: Launch,
-) -> Running {
+    launch: LaunchOptions,
+) -> ProcessHandle {
     let (process, running) =
         Process::new(net, resolver, host, clock, trace, &launch.label, launch.files.clone());
-    process.spawn(startup::run(Arc::clone(&process), launch));
+    process.spawn(startup::run_etcd_process(Arc::clone(&process), launch));
     running
 }
 

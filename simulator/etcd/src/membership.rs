@@ -70,7 +70,11 @@ impl Membership {
     }
 
     /// Checks that a change is still valid when its log entry is applied.
-    pub(super) fn validate(&self, change: &Change, max_learners: usize) -> Result<(), Failure> {
+    pub(super) fn validate_change(
+        &self,
+        change: &Change,
+        max_learners: usize,
+    ) -> Result<(), Failure> {
         match change {
             Change::Add(member) if self.is_removed(member.id) => Err(Failure::MemberNotFound),
             Change::Add(member) if self.members.contains_key(&member.id) => {
@@ -111,7 +115,7 @@ impl Membership {
     }
 
     /// Records the name and client URLs that a member published. Ignores unknown and removed members.
-    pub(super) fn publish(&mut self, update: &PbMember) {
+    pub(super) fn apply_published_attributes(&mut self, update: &PbMember) {
         if let Some(member) = self.members.get_mut(&update.id) {
             member.name.clone_from(&update.name);
             member.client_ur_ls.clone_from(&update.client_ur_ls);
@@ -200,7 +204,7 @@ mod tests {
     #[test]
     fn a_removed_id_or_a_taken_url_cannot_be_added() {
         let members = Membership::new([member(1, "a")], [7]);
-        let add = |candidate| members.validate(&Change::Add(candidate), 1);
+        let add = |candidate| members.validate_change(&Change::Add(candidate), 1);
         assert_eq!(add(member(7, "")), Err(Failure::MemberNotFound));
         assert_eq!(add(member(1, "")), Err(Failure::MemberExists));
         let squatter = PbMember { id: 2, ..member(1, "") };
@@ -212,11 +216,11 @@ mod tests {
         let learner = |id| PbMember { is_learner: true, ..member(id, "") };
         let members = Membership::new([member(1, "a"), learner(2)], []);
         let second = Change::Add(learner(3));
-        assert_eq!(members.validate(&second, 1), Err(Failure::TooManyLearners));
-        assert_eq!(members.validate(&second, 2), Ok(()));
-        assert_eq!(members.validate(&Change::Promote(1), 1), Err(Failure::NotALearner));
-        assert_eq!(members.validate(&Change::Promote(9), 1), Err(Failure::MemberNotFound));
-        assert_eq!(members.validate(&Change::Promote(2), 1), Ok(()));
+        assert_eq!(members.validate_change(&second, 1), Err(Failure::TooManyLearners));
+        assert_eq!(members.validate_change(&second, 2), Ok(()));
+        assert_eq!(members.validate_change(&Change::Promote(1), 1), Err(Failure::NotALearner));
+        assert_eq!(members.validate_change(&Change::Promote(9), 1), Err(Failure::MemberNotFound));
+        assert_eq!(members.validate_change(&Change::Promote(2), 1), Ok(()));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use simulator_net::{
 use tokio::sync::{Notify, watch};
 
 use super::{
-    command::Op, config::PeerTls, crash, crash::Crash, member::Member, server::Server, tls,
+    command::Op, config::PeerTls, crash, crash::EtcdPanic, member::Member, server::Server, tls,
     urls::Url, version::Version, web,
 };
 use crate::{state::ALARM_CORRUPT, status_snapshot::StatusSnapshot};
@@ -28,19 +28,19 @@ const MAX_EXIT_LOG_LINES: usize = 40;
 
 /// The exit code and final log output of an etcd process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exit {
+pub struct ProcessExit {
     pub code: i32,
     /// The last log lines printed before the exit.
     pub last_words: Vec<String>,
 }
 
 /// Handle to a launched etcd process. Dropping it does not stop the process.
-pub struct Running {
+pub struct ProcessHandle {
     shared: Arc<SharedProcessState>,
-    exit: watch::Receiver<Option<Exit>>,
+    exit: watch::Receiver<Option<ProcessExit>>,
 }
 
-impl Running {
+impl ProcessHandle {
     /// Sends SIGTERM. The member transfers leadership if it is the leader, then exits.
     pub fn terminate(&self) {
         self.shared.terminate.notify_one();
@@ -48,7 +48,7 @@ impl Running {
 
     /// Waits for the process to exit. Never completes if its host was killed.
     #[must_use]
-    pub fn exited(&self) -> BoxFuture<Exit> {
+    pub fn exited(&self) -> BoxFuture<ProcessExit> {
         let mut exit = self.exit.clone();
         Box::pin(async move {
             match exit.wait_for(Option::is_some).await.map(|exit| exit.clone()) {
@@ -59,14 +59,14 @@ impl Running {
     }
 
     /// Updates the contents of files mounted into the process.
-    pub fn refresh_files(&self, changed: BTreeMap<String, Vec<u8>>) {
+    pub fn update_mounted_files(&self, changed: BTreeMap<String, Vec<u8>>) {
         self.shared.files.lock().extend(changed);
     }
 
     /// Returns the most recent log lines.
     #[must_use]
     pub fn logs(&self) -> Vec<String> {
-        self.shared.lines()
+        self.shared.log_lines()
     }
 
     /// Grows the cluster's database to `bytes` with synthetic data, which takes simulated disk space and transfer time
@@ -85,8 +85,10 @@ impl Running {
     /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false` if it is not
     /// serving.
     #[must_use]
-    pub fn corrupt_database(&self) -> bool {
-        self.server().map(|server| server.with_member_mut(|member, _| member.flip_bit())).is_some()
+    pub fn flip_database_bit(&self) -> bool {
+        self.server()
+            .map(|server| server.with_member_mut(|member, _| member.flip_database_bit()))
+            .is_some()
     }
 
     /// Whether this member knows of a CORRUPT alarm for any member.
@@ -98,14 +100,14 @@ impl Running {
 
     /// Returns the member's current status, or `None` if it is not serving clients.
     #[must_use]
-    pub fn glance(&self) -> Option<StatusSnapshot> {
+    pub fn status_snapshot(&self) -> Option<StatusSnapshot> {
         Some(self.server()?.with_member(StatusSnapshot::from_member))
     }
 
     /// Returns the HTTP status that a GET of `path` on `port` would return now, without simulating a request. Returns
     /// `None` if `port` is not a metrics port, or if the answer is not immediate (for example, a linearizable read).
     #[must_use]
-    pub fn status_at_once(&self, port: u16, path: &str) -> Option<u16> {
+    pub fn predict_http_status(&self, port: u16, path: &str) -> Option<u16> {
         let server = self.server()?;
         let is_metrics = |member: &Member| {
             let urls = &member.config().listen_metrics;
@@ -124,7 +126,7 @@ impl Running {
 
     /// Returns the number of client calls per gRPC method.
     #[must_use]
-    pub fn calls(&self) -> BTreeMap<&'static str, u64> {
+    pub fn call_counts(&self) -> BTreeMap<&'static str, u64> {
         self.shared.calls.lock().clone()
     }
 }
@@ -142,7 +144,7 @@ struct SharedProcessState {
 }
 
 impl SharedProcessState {
-    fn lines(&self) -> Vec<String> {
+    fn log_lines(&self) -> Vec<String> {
         self.lines.lock().iter().cloned().collect()
     }
 
@@ -164,7 +166,7 @@ pub(super) struct Process {
     trace: Trace,
     trace_name: String,
     shared: Arc<SharedProcessState>,
-    exit: watch::Sender<Option<Exit>>,
+    exit: watch::Sender<Option<ProcessExit>>,
     /// TLS settings for peer connections. Set once the configuration has been read.
     peer_tls: OnceLock<Option<PeerTls>>,
 }
@@ -186,7 +188,7 @@ impl Process {
         trace: Trace,
         label: &str,
         files: BTreeMap<String, Vec<u8>>,
-    ) -> (Arc<Self>, Running) {
+    ) -> (Arc<Self>, ProcessHandle) {
         let shared = Arc::new(SharedProcessState {
             terminate: Notify::new(),
             lines: Mutex::default(),
@@ -196,7 +198,7 @@ impl Process {
             server: OnceLock::new(),
         });
         let (sender, exit) = watch::channel(None);
-        let running = Running { shared: Arc::clone(&shared), exit };
+        let running = ProcessHandle { shared: Arc::clone(&shared), exit };
         let (trace_name, peer_tls) = (format!("etcd/{label}"), OnceLock::new());
         let process =
             Self { net, resolver, host, clock, trace, trace_name, shared, exit: sender, peer_tls };
@@ -224,7 +226,7 @@ impl Process {
         *self.shared.calls.lock().entry(method).or_default() += 1;
     }
 
-    /// Stores `server`, so that the [`Running`] handle of this process can query it.
+    /// Stores `server`, so that the [`ProcessHandle`] handle of this process can query it.
     pub(super) fn register_server(&self, server: &Arc<Server>) {
         // A process starts one server.
         let _ = self.shared.server.set(Arc::downgrade(server));
@@ -254,7 +256,7 @@ impl Process {
     }
 
     /// Exits with etcd's "invalid downgrade" error, because the cluster version is newer than this member's.
-    pub(super) fn exit_invalid_downgrade(&self, version: Version, determined: Version) {
+    pub(super) fn exit_with_downgrade_error(&self, version: Version, determined: Version) {
         let (own, determined) = (version.to_string(), determined.to_string());
         let (determined, _) = determined.rsplit_once('.').unwrap_or_default();
         let versions =
@@ -266,7 +268,7 @@ impl Process {
     }
 
     /// Prints Go panic output and exits.
-    pub(super) fn crash(&self, crash: &Crash, version: Version) {
+    pub(super) fn crash(&self, crash: &EtcdPanic, version: Version) {
         self.trace(crash);
         for line in crash.output_lines(version, self.clock.now()) {
             self.print(line);
@@ -280,10 +282,10 @@ impl Process {
             if exit.is_some() {
                 return false;
             }
-            let lines = self.shared.lines();
+            let lines = self.shared.log_lines();
             let last_words = lines[lines.len().saturating_sub(MAX_EXIT_LOG_LINES)..].to_vec();
             self.trace(format_args!("exits with code {code}"));
-            *exit = Some(Exit { code, last_words });
+            *exit = Some(ProcessExit { code, last_words });
             true
         });
     }
@@ -294,7 +296,7 @@ impl Process {
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
-    pub(super) fn read_initial_file(&self, path: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn read_launch_time_file(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.shared.first_files.get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
@@ -354,7 +356,7 @@ impl Process {
     pub(super) async fn connect_to_peer(&self, url: &Url) -> std::io::Result<Stream> {
         let stream = self.connect(url.host(), url.port()).await?;
         if url.is_secure() {
-            return tls::connect(self, self.peer_tls(), url.host(), stream).await;
+            return tls::connect_to_peer_with_tls(self, self.peer_tls(), url.host(), stream).await;
         }
         Ok(stream)
     }

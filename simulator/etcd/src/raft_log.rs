@@ -81,7 +81,7 @@ impl RaftLog {
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
     }
 
-    pub(super) fn committed_after_snapshot(&self) -> Vec<Entry> {
+    pub(super) fn committed_entries_to_replay(&self) -> Vec<Entry> {
         let from = index_and_term(&self.snapshot).0;
         let committed = self.hard_state.commit;
         let in_range = |entry: &&Entry| entry.index > from && entry.index <= committed;

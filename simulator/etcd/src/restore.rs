@@ -86,7 +86,7 @@ pub fn restore(
     if arguments.iter().any(|argument| argument == "--mark-compacted") {
         scheduled = dump.revision;
     }
-    let mut state = ReplicatedState::from_dump(dump);
+    let mut state = ReplicatedState::from_snapshot_dump(dump);
     // A real member finishes the scheduled compaction when it starts.
     if scheduled > state.store.compacted() {
         let compacted = state.store.compact(scheduled);

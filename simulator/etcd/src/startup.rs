@@ -10,11 +10,11 @@ use simulator_net::Listener;
 use tokio::time::sleep;
 
 use super::{
-    Launch,
+    LaunchOptions,
     bootstrap::{force_new_cluster, replay},
     command::Op,
     config::Config,
-    crash::Crash,
+    crash::EtcdPanic,
     disk::{DataDir, Dir},
     failure::Failure,
     first_start::create_initial_data_dir,
@@ -30,7 +30,7 @@ use super::{
 };
 
 /// Simulated delay from the launch of the etcd process until it reads its configuration.
-const EXEC_DELAY: Duration = Duration::from_millis(30);
+const PROCESS_START_DELAY: Duration = Duration::from_millis(30);
 
 /// Interval between bbolt's attempts to lock its file (`flockRetryTimeout`).
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ enum StartupError {
     /// The member's release is older than the cluster version, which this variant holds. The member exits with the
     /// error "invalid downgrade".
     LeftBehind(Version),
-    Crashed(Crash),
+    Crashed(EtcdPanic),
     /// The member joined the cluster, but its client listener failed.
     Listener(String),
 }
@@ -54,9 +54,9 @@ impl From<String> for StartupError {
     }
 }
 
-pub(super) async fn run(process: Arc<Process>, launch: Launch) {
-    sleep(EXEC_DELAY).await;
-    let Launch { argv, env, files, disks, version, seed, .. } = launch;
+pub(super) async fn run_etcd_process(process: Arc<Process>, launch: LaunchOptions) {
+    sleep(PROCESS_START_DELAY).await;
+    let LaunchOptions { argv, env, files, disks, version, seed, .. } = launch;
     let config = match Config::read(&argv, &env, &files, version) {
         Ok(config) => config,
         Err(refused) => {
@@ -94,7 +94,7 @@ pub(super) async fn run(process: Arc<Process>, launch: Launch) {
             process.exit(1);
         }
         Err(StartupError::LeftBehind(determined)) => {
-            process.exit_invalid_downgrade(version, determined)
+            process.exit_with_downgrade_error(version, determined)
         }
         Err(StartupError::Refused(error)) => {
             process.trace(format_args!("failed to start: {error}"));
@@ -154,8 +154,8 @@ async fn start_server(
     for (_, listener) in bind_listeners(process, &metrics).await? {
         process.spawn(web::serve_metrics(Arc::clone(&server), listener));
     }
-    publish_member(&server).await;
-    server.mark_serving();
+    publish_member_attributes(&server).await;
+    server.mark_serving_clients();
     if server.with_member(|member| member.config().listen_client.iter().any(Url::is_secure)) {
         let files = server.with_member(|member| member.config().tls.clone());
         tls::server_config(process, files.as_ref()).map_err(StartupError::Listener)?;
@@ -199,7 +199,7 @@ async fn open_data_dir(
     }
     if data.corrupt_database {
         let path = format!("{}/member/snap/db", config.data_dir);
-        return Err(StartupError::Crashed(Crash::Database { path }));
+        return Err(StartupError::Crashed(EtcdPanic::Database { path }));
     }
     if data.corrupt {
         return Err("walpb: crc mismatch".to_owned().into());
@@ -232,7 +232,7 @@ fn check_cluster_version(cluster: Option<&str>, own: Version) -> Result<(), Star
 }
 
 /// Publishes this member's name and client URLs to the cluster, retrying until it succeeds.
-async fn publish_member(server: &Arc<Server>) {
+async fn publish_member_attributes(server: &Arc<Server>) {
     let attributes = server.with_member(|member| PbMember {
         id: member.id(),
         name: member.config().name.clone(),
@@ -240,7 +240,7 @@ async fn publish_member(server: &Arc<Server>) {
         ..PbMember::default()
     });
     loop {
-        match try_publish(server, attributes.clone()).await {
+        match try_publish_member_attributes(server, attributes.clone()).await {
             Ok(_) => return,
             // The process is about to exit.
             Err(Failure::Stopped) => std::future::pending().await,
@@ -255,7 +255,10 @@ async fn publish_member(server: &Arc<Server>) {
     }
 }
 
-async fn try_publish(server: &Arc<Server>, attributes: PbMember) -> Result<Applied, Failure> {
+async fn try_publish_member_attributes(
+    server: &Arc<Server>,
+    attributes: PbMember,
+) -> Result<Applied, Failure> {
     if server.with_member(|member| member.quirks().limits_own_requests) {
         server.check_request_size(&attributes)?;
     }

@@ -12,7 +12,7 @@ use etcd_client::proto::{
 
 use super::{
     auth::{AuthInfo, AuthResult, AuthStore},
-    command::{Command, LeaseDump, Op, StateDump, VersionDump},
+    command::{Command, KeyVersionDump, LeaseDump, Op, ReplicatedStateDump},
     failure::Failure,
     membership::Membership,
     store::{Store, txn_leases},
@@ -67,7 +67,7 @@ impl ReplicatedState {
         self.alarms.iter().any(|(alarm, _)| *alarm == kind)
     }
 
-    pub(super) fn lease_keys(&self, lease: i64) -> Vec<Vec<u8>> {
+    pub(super) fn keys_attached_to_lease(&self, lease: i64) -> Vec<Vec<u8>> {
         self.store.keys_with_lease(lease)
     }
 
@@ -85,18 +85,18 @@ impl ReplicatedState {
             Op::Put(put) => {
                 self.check_lease_exists(put.lease)?;
                 let mut response = self.store.write().put(put)?;
-                response.header = self.applied_header();
+                response.header = self.header_at_current_revision();
                 Ok(Applied::Put(response))
             }
             Op::Delete(delete) => {
                 let mut response = self.store.write().delete(delete);
-                response.header = self.applied_header();
+                response.header = self.header_at_current_revision();
                 Ok(Applied::Delete(response))
             }
             Op::Txn(txn) => {
                 txn_leases(txn).into_iter().try_for_each(|lease| self.check_lease_exists(lease))?;
                 let mut response = self.store.write().txn(txn)?;
-                response.header = self.applied_header();
+                response.header = self.header_at_current_revision();
                 Ok(Applied::Txn(response))
             }
             Op::Compact(compact) => {
@@ -107,7 +107,7 @@ impl ReplicatedState {
             Op::LeaseRevoke(revoke) => self.revoke_lease(revoke.id),
             Op::Alarm(alarm) => Ok(Applied::Alarm(self.apply_alarm_request(alarm))),
             Op::Publish(member) => {
-                self.members.publish(member);
+                self.members.apply_published_attributes(member);
                 Ok(Applied::Nothing)
             }
             Op::UpdateMember(member) => {
@@ -133,7 +133,7 @@ impl ReplicatedState {
                 Ok(Applied::Nothing)
             }
             Op::Grow(bytes) => {
-                self.store.grow_to(*bytes);
+                self.store.inflate_size_to(*bytes);
                 Ok(Applied::Nothing)
             }
         }
@@ -194,7 +194,7 @@ impl ReplicatedState {
         if lease == 0 || self.auth.check_root(caller).is_ok() {
             return Ok(());
         }
-        let mut keys = self.lease_keys(lease).into_iter();
+        let mut keys = self.keys_attached_to_lease(lease).into_iter();
         keys.try_for_each(|key| self.auth.check_write(caller, &key, &[]))
     }
 
@@ -204,13 +204,13 @@ impl ReplicatedState {
         if self.auth.check_root(caller).is_ok() {
             return Ok(());
         }
-        let mut keys = self.lease_keys(lease).into_iter();
+        let mut keys = self.keys_attached_to_lease(lease).into_iter();
         keys.try_for_each(|key| self.auth.check_read(caller, &key, &[]))
     }
 
     /// Returns a response header with the store's current revision. Called right after a write is applied, because
     /// later writes may raise the revision before the response is sent.
-    fn applied_header(&self) -> Option<PbResponseHeader> {
+    fn header_at_current_revision(&self) -> Option<PbResponseHeader> {
         Some(PbResponseHeader { revision: self.store.revision(), ..PbResponseHeader::default() })
     }
 
@@ -255,7 +255,7 @@ impl ReplicatedState {
 
     fn revoke_lease(&mut self, id: i64) -> Result<Applied, Failure> {
         self.leases.remove(&id).ok_or(Failure::LeaseNotFound)?;
-        let keys = self.lease_keys(id);
+        let keys = self.keys_attached_to_lease(id);
         let mut writer = self.store.write();
         for key in keys {
             writer.delete(&PbDeleteRequest { key, ..PbDeleteRequest::default() });
@@ -282,17 +282,17 @@ impl ReplicatedState {
         PbAlarmResponse { header: None, alarms }
     }
 
-    pub(super) fn to_dump(&self) -> StateDump {
+    pub(super) fn to_snapshot_dump(&self) -> ReplicatedStateDump {
         let alarmed = |kind: i32| {
             let alarms = self.alarms.iter().filter(move |(alarm, _)| *alarm == kind);
             alarms.map(|(_, member)| *member).collect()
         };
-        let version = |(position, deleted, kv): (i64, bool, &_)| VersionDump {
+        let version = |(position, deleted, kv): (i64, bool, &_)| KeyVersionDump {
             position,
             deleted,
             kv: Some(Clone::clone(kv)),
         };
-        StateDump {
+        ReplicatedStateDump {
             cluster: self.cluster,
             members: self.members.list(),
             removed: self.members.removed_ids().collect(),
@@ -310,7 +310,7 @@ impl ReplicatedState {
         }
     }
 
-    pub(super) fn from_dump(dump: StateDump) -> Self {
+    pub(super) fn from_snapshot_dump(dump: ReplicatedStateDump) -> Self {
         let alarms = |kind: i32, members: Vec<u64>| members.into_iter().map(move |id| (kind, id));
         let versions = dump
             .versions
@@ -379,7 +379,7 @@ mod tests {
         apply(&mut state, Op::LeaseGrant(grant)).expect("a new lease");
         apply(&mut state, put("k", 7)).expect("a put on the lease");
         apply(&mut state, Op::LeaseRevoke(PbLeaseRevokeRequest { id: 7 })).expect("a known lease");
-        assert!(state.lease_keys(7).is_empty());
+        assert!(state.keys_attached_to_lease(7).is_empty());
         assert_eq!(state.store.revision(), 3, "one revision for the put, one for the revoke");
     }
 
@@ -392,6 +392,6 @@ mod tests {
         apply(&mut state, Op::ClusterVersion("3.6.0".into())).expect("a version");
         apply(&mut state, Op::Grow(1 << 30)).expect("a size");
         assert_eq!(state.store.bytes(), 1 << 30);
-        assert_eq!(ReplicatedState::from_dump(state.to_dump()), state);
+        assert_eq!(ReplicatedState::from_snapshot_dump(state.to_snapshot_dump()), state);
     }
 }

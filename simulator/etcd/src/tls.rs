@@ -23,7 +23,7 @@ use super::{
 };
 
 /// Performs the server side of a TLS handshake. Also returns the common name of the client certificate, if any.
-pub(super) async fn accept(
+pub(super) async fn accept_tls_handshake(
     process: &Process,
     tls: Option<&ServerTls>,
     stream: Stream,
@@ -41,7 +41,7 @@ fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
 }
 
 /// Performs the client side of a TLS handshake with a peer whose certificate must be valid for `name`.
-pub(super) async fn connect(
+pub(super) async fn connect_to_peer_with_tls(
     process: &Process,
     tls: Option<&PeerTls>,
     name: &str,
@@ -66,7 +66,7 @@ pub(super) fn server_config(
     let builder = match &tls.authorities {
         None => builder.with_no_client_auth(),
         Some(path) => {
-            let roots = parse_root_store(&process.read_initial_file(path)?);
+            let roots = parse_root_store(&process.read_launch_time_file(path)?);
             let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
             builder.with_client_cert_verifier(verifier.build().map_err(|it| it.to_string())?)
         }
@@ -83,7 +83,7 @@ fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<Client
     let (certificate, key) = &tls.client;
     let (chain, key) = load_key_pair(process, certificate, key)?;
     let trusted = tls.server.authorities.as_ref();
-    let trusted = trusted.map(|path| process.read_initial_file(path)).transpose()?;
+    let trusted = trusted.map(|path| process.read_launch_time_file(path)).transpose()?;
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
     let builder = builder.with_root_certificates(parse_root_store(&trusted.unwrap_or_default()));

@@ -24,19 +24,19 @@ pub(super) async fn check_urls_equal(
         let (one, other) = (format_quoted_list(one), format_quoted_list(other));
         return Err(format!("len({one}) != len({other})"));
     }
-    let (one, other) = (sorted(one), sorted(other));
+    let (one, other) = (sorted_urls(one), sorted_urls(other));
     if one == other {
         return Ok(());
     }
-    let one = sorted(&resolve_all(process, &one, deadline).await?);
-    let other = sorted(&resolve_all(process, &other, deadline).await?);
+    let one = sorted_urls(&resolve_url_hosts(process, &one, deadline).await?);
+    let other = sorted_urls(&resolve_url_hosts(process, &other, deadline).await?);
     match one.iter().zip(&other).find(|(a, b)| a != b) {
         Some((a, b)) => Err(format!("resolved urls: {a:?} != {b:?}")),
         None => Ok(()),
     }
 }
 
-async fn resolve_all(
+async fn resolve_url_hosts(
     process: &Process,
     urls: &[String],
     deadline: Instant,
@@ -44,12 +44,16 @@ async fn resolve_all(
     let mut resolved = Vec::new();
     for text in urls {
         let url = Url::parse(text).map_err(|error| error.to_string())?;
-        resolved.push(resolve(process, &url, deadline).await?);
+        resolved.push(resolve_url_host(process, &url, deadline).await?);
     }
     Ok(resolved)
 }
 
-async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<String, String> {
+async fn resolve_url_host(
+    process: &Process,
+    url: &Url,
+    deadline: Instant,
+) -> Result<String, String> {
     // etcd does not resolve `localhost`.
     if url.host() == "localhost" {
         return Ok(url.to_string());
@@ -73,7 +77,7 @@ async fn resolve(process: &Process, url: &Url, deadline: Instant) -> Result<Stri
     }
 }
 
-fn sorted(urls: &[String]) -> Vec<String> {
+fn sorted_urls(urls: &[String]) -> Vec<String> {
     let mut urls = urls.to_vec();
     urls.sort();
     urls

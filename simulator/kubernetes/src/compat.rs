@@ -3,24 +3,27 @@
 //! Each module below is re-exported by the module that it is named after. New code must not use these names.
 
 use crate::{
-    api::{AdmissionAddOns, ApiError, ApiServer, ChurnCount, ObjectChange, Outage, Resource},
+    api::{
+        AdmissionAddOns, ApiError, ApiServer, CreateDeleteCounts, ObjectChange, Resource,
+        WriteOutage,
+    },
     control_plane::ControlPlane,
     controllers::{
         client::{ControllerClient, TraceEntry},
         events::EventRecorder,
         queue::{Requeue, WorkQueue},
     },
-    dns::Zone,
+    dns::DnsZone,
     firewall::Firewall,
     kubelet::{
         ContainerRuns, Kubelets,
         backoff::Backoff,
         probe::{Probe, ProbeKind, ProbeSettings, ProbeTarget, UnsupportedSpec},
     },
-    object::Key,
+    object::ObjectKey,
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime, HttpProbe},
-    schema::{ScaleOwners, StructuralSchema},
+    schema::{ScaleFieldOwnership, StructuralSchema},
 };
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -34,17 +37,27 @@ use tokio::sync::watch::Receiver;
 
 pub mod api {
     #[deprecated]
+    pub use crate::api::WriteOutage as Outage;
+    #[deprecated]
+    pub use crate::api::protobuf_to_json as json_of_protobuf;
+    #[deprecated]
     pub use crate::api::{
-        AdmissionAddOns as Installed, ApiResponse as Answer, ChurnCount as Lives,
+        AdmissionAddOns as Installed, ApiResponse as Answer, CreateDeleteCounts as Lives,
         ObjectChange as Changed, StatusCause as Cause, WatchOutput as Step,
     };
 }
 
 pub mod control_plane {
     #[deprecated]
+    pub use crate::control_plane::ControlPlaneOptions as Options;
+    #[deprecated]
+    pub use crate::control_plane::service_backend as backend;
+    #[deprecated]
+    pub use crate::control_plane::volume_node_affinity as node_affinity;
+    #[deprecated]
     pub use crate::control_plane::{
-        ClusterTopology as Places, DriverSignals as Calls, SharedRuntime as Shared,
-        VolumeTopology as Reach, log_source as logs, run_control_plane as drive,
+        ClusterTopology as Places, ControlPlaneTaskSignals as Calls, SharedRuntime as Shared,
+        VolumeTopology as Reach, container_log_callback as logs, run_control_plane as drive,
     };
 }
 
@@ -62,8 +75,10 @@ pub mod controllers_accounts {
 
 pub mod controllers_cert_manager {
     #[deprecated]
+    pub use crate::controllers::cert_manager::cert_manager_crds as crds;
+    #[deprecated]
     pub use crate::controllers::cert_manager::{
-        PemKeyPair as Pair, SignFn as Sign, crds as definitions,
+        PemKeyPair as Pair, SignCertificateFn as Sign, cert_manager_crds as definitions,
     };
 }
 
@@ -79,7 +94,7 @@ pub mod controllers_endpoints {
 
 pub mod controllers_events {
     #[deprecated]
-    pub use crate::controllers::events::{EventRecorder as Recorder, EventStyle as Style};
+    pub use crate::controllers::events::{EventFieldStyle as Style, EventRecorder as Recorder};
 }
 
 pub mod controllers_garbage {
@@ -114,10 +129,16 @@ pub mod controllers_quotas {
 
 pub mod controllers_scheduler_tolerations {
     #[deprecated]
-    pub use crate::controllers::scheduler::tolerations::allows_scheduling as admits;
+    pub use crate::controllers::scheduler::tolerations::TolerationPeriod as Tolerated;
+    #[deprecated]
+    pub use crate::controllers::scheduler::tolerations::no_execute_toleration as tolerated_for;
+    #[deprecated]
+    pub use crate::controllers::scheduler::tolerations::taint_allows_scheduling as admits;
 }
 
 pub mod controllers_timings {
+    #[deprecated]
+    pub use crate::controllers::timings::DelayRange as Delay;
     #[deprecated]
     pub use crate::controllers::timings::DelaySampler as Draw;
 }
@@ -129,12 +150,16 @@ pub mod controllers_unmodelled {
 
 pub mod controllers_volumes {
     #[deprecated]
-    pub use crate::controllers::volumes::{VolumeBinder as Binder, VolumeProtection as Protection};
+    pub use crate::controllers::volumes::{
+        VolumeBinder as Binder, VolumeProtectionController as Protection,
+    };
 }
 
 pub mod kubelet {
     #[deprecated]
     pub use crate::kubelet::ContainerRuns as Runs;
+    #[deprecated]
+    pub use crate::kubelet::NodePowerState as Power;
 }
 
 pub mod kubelet_container_status {
@@ -180,12 +205,16 @@ pub mod kubelet_volumes {
 
 pub mod object {
     #[deprecated]
+    pub use crate::object::ObjectKey as Key;
+    #[deprecated]
     pub use crate::object::{
         ensure_object_at as object_at, timestamp_from_json as time_at, timestamp_to_json as stamp,
     };
 }
 
 pub mod schema {
+    #[deprecated]
+    pub use crate::schema::ScaleFieldOwnership as ScaleOwners;
     #[deprecated]
     pub use crate::schema::{owns_field as owns, restore_times_if_unchanged as restore_times};
 }
@@ -213,9 +242,9 @@ impl ApiServer {
         self.subscribe_revisions()
     }
 
-    #[deprecated = "renamed to `collection_delete_targets`"]
+    #[deprecated = "renamed to `objects_deleted_by_request`"]
     pub fn collection(&self, path: &str) -> Option<Vec<Arc<Value>>> {
-        self.collection_delete_targets(path)
+        self.objects_deleted_by_request(path)
     }
 
     #[deprecated = "renamed to `install_crd`"]
@@ -224,7 +253,7 @@ impl ApiServer {
     }
 
     #[deprecated = "renamed to `churn_counts`"]
-    pub fn lives(&self) -> &BTreeMap<String, ChurnCount> {
+    pub fn lives(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         self.churn_counts()
     }
 
@@ -240,9 +269,9 @@ impl Backoff {
         self.record_retry(failed, now)
     }
 
-    #[deprecated = "renamed to `active_delay`"]
+    #[deprecated = "renamed to `delay_if_backing_off`"]
     pub fn pause(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
-        self.active_delay(failed, now)
+        self.delay_if_backing_off(failed, now)
     }
 }
 
@@ -252,9 +281,9 @@ impl ControlPlane {
         self.next_due_time()
     }
 
-    #[deprecated = "renamed to `container_runs`"]
+    #[deprecated = "renamed to `container_instances`"]
     pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
-        self.container_runs(namespace, pod, container)
+        self.container_instances(namespace, pod, container)
     }
 }
 
@@ -287,7 +316,7 @@ impl HttpProbe {
     }
 }
 
-impl Key {
+impl ObjectKey {
     #[deprecated = "renamed to `from_object`"]
     pub fn of(object: &Value) -> Self {
         Self::from_object(object)
@@ -322,9 +351,9 @@ impl Kubelets {
         self.container_runs(namespace, pod, container)
     }
 
-    #[deprecated = "renamed to `missing_heartbeats`"]
+    #[deprecated = "renamed to `last_heartbeats_of_down_nodes`"]
     pub fn silent(&self) -> BTreeMap<String, Timestamp> {
-        self.missing_heartbeats()
+        self.last_heartbeats_of_down_nodes()
     }
 }
 
@@ -335,7 +364,7 @@ impl ObjectChange {
     }
 }
 
-impl Outage {
+impl WriteOutage {
     #[deprecated = "renamed to `to_api_error`"]
     pub fn refusal(self) -> ApiError {
         self.to_api_error()
@@ -368,9 +397,9 @@ impl Probe {
         self.next_attempt_time()
     }
 
-    #[deprecated = "renamed to `has_passed`"]
+    #[deprecated = "renamed to `is_passing_for`"]
     pub fn passed(&self, container: ContainerId) -> bool {
-        self.has_passed(container)
+        self.is_passing_for(container)
     }
 }
 
@@ -428,7 +457,7 @@ impl StructuralSchema {
 
 impl WorkQueue {
     #[deprecated = "renamed to `record_outcome`"]
-    pub fn done(&mut self, key: Key, outcome: &Result<Requeue, ApiError>, now: Timestamp) {
+    pub fn done(&mut self, key: ObjectKey, outcome: &Result<Requeue, ApiError>, now: Timestamp) {
         self.record_outcome(key, outcome, now)
     }
 
@@ -438,7 +467,7 @@ impl WorkQueue {
     }
 }
 
-impl Zone {
+impl DnsZone {
     #[deprecated = "renamed to `is_affected_by`"]
     pub fn concerns(change: &ObjectChange) -> bool {
         Self::is_affected_by(change)
@@ -488,7 +517,7 @@ impl<'a> ControllerClient<'a> {
     }
 }
 
-impl<'a> ScaleOwners<'a> {
+impl<'a> ScaleFieldOwnership<'a> {
     #[deprecated = "renamed to `copy_to_scale`"]
     pub fn in_scale(&self, scale: Value) -> Value {
         self.copy_to_scale(scale)
@@ -503,4 +532,180 @@ impl<'a> ScaleOwners<'a> {
     pub fn of(object: &Value, replicas: &'a [&'a str]) -> Self {
         Self::from_object(object, replicas)
     }
+}
+
+impl crate::api::ApiServer {
+    #[deprecated = "renamed to `reconcile_due_crds`"]
+    pub fn step(&mut self, now: jiff::Timestamp) {
+        self.reconcile_due_crds(now)
+    }
+
+    #[deprecated = "renamed to `subscribe_crd_due_time`"]
+    pub fn due(&self) -> tokio::sync::watch::Receiver<Option<jiff::Timestamp>> {
+        self.subscribe_crd_due_time()
+    }
+
+    #[deprecated = "renamed to `request_counts`"]
+    pub fn calls(&self) -> &std::collections::BTreeMap<(String, String), u64> {
+        self.request_counts()
+    }
+
+    #[deprecated = "renamed to `delayed_until`"]
+    pub fn waits(
+        &mut self,
+        arrived: jiff::Timestamp,
+        now: jiff::Timestamp,
+        request: &crate::api::Request,
+    ) -> Option<jiff::Timestamp> {
+        self.delayed_until(arrived, now, request)
+    }
+
+    #[deprecated = "renamed to `new_at_time`"]
+    pub fn starting_at(seed: u64, now: jiff::Timestamp) -> Self {
+        Self::new_at_time(seed, now)
+    }
+}
+
+impl crate::api::Watch {
+    #[deprecated = "renamed to `poll_events`"]
+    pub fn step(
+        &mut self,
+        api: &crate::api::ApiServer,
+        now: jiff::Timestamp,
+    ) -> crate::api::WatchOutput {
+        self.poll_events(api, now)
+    }
+}
+
+impl crate::api::Reply {
+    #[deprecated = "renamed to `json_body`"]
+    pub fn value(&self) -> serde_json::Value {
+        self.json_body()
+    }
+}
+
+impl crate::control_plane::ControlPlane {
+    #[deprecated = "renamed to `take_trace_entries`"]
+    pub fn take_notes(&mut self) -> Vec<crate::controllers::client::TraceEntry> {
+        self.take_trace_entries()
+    }
+
+    #[deprecated = "renamed to `dns_zone`"]
+    pub fn zone(&self) -> std::sync::Arc<parking_lot::Mutex<crate::dns::DnsZone>> {
+        self.dns_zone()
+    }
+
+    #[deprecated = "renamed to `set_node_power_state`"]
+    pub fn set_power(
+        &mut self,
+        api: &mut crate::api::ApiServer,
+        runtime: &mut dyn crate::runtime::ContainerRuntime,
+        now: jiff::Timestamp,
+        node: &str,
+        power: crate::kubelet::NodePowerState,
+    ) {
+        self.set_node_power_state(api, runtime, now, node, power)
+    }
+}
+
+impl crate::dns::DnsZone {
+    #[deprecated = "renamed to `queue_change`"]
+    pub fn observe(
+        &mut self,
+        change: &crate::api::ObjectChange,
+        now: jiff::Timestamp,
+        at: jiff::Timestamp,
+    ) {
+        self.queue_change(change, now, at)
+    }
+}
+
+impl crate::proxy::Proxy {
+    #[deprecated = "renamed to `queue_change`"]
+    pub fn observe(
+        &mut self,
+        change: &crate::api::ObjectChange,
+        now: jiff::Timestamp,
+        at: jiff::Timestamp,
+    ) {
+        self.queue_change(change, now, at)
+    }
+}
+
+impl crate::api::ApiError {
+    #[deprecated = "renamed to `unknown_api_path`"]
+    pub fn unknown_path() -> Self {
+        Self::unknown_api_path()
+    }
+}
+
+impl crate::kubelet::probe::Probe {
+    #[deprecated = "renamed to `skip_missed_attempts`"]
+    pub fn skip_missed(&mut self, now: jiff::Timestamp) {
+        self.skip_missed_attempts(now)
+    }
+}
+
+impl crate::controllers::timings::DelaySampler {
+    #[deprecated = "renamed to `sample_delay`"]
+    pub fn delay(
+        &mut self,
+        delay: crate::controllers::timings::DelayRange,
+    ) -> jiff::SignedDuration {
+        self.sample_delay(delay)
+    }
+}
+
+impl<'a> crate::controllers::client::ControllerClient<'a> {
+    #[deprecated = "renamed to `remove_owner_reference`"]
+    pub fn release(
+        &mut self,
+        resource: &crate::api::Resource,
+        object: &serde_json::Value,
+        owner_uid: &str,
+    ) -> crate::api::ApiResult<std::sync::Arc<serde_json::Value>> {
+        self.remove_owner_reference(resource, object, owner_uid)
+    }
+
+    #[deprecated = "renamed to `delete_with_options`"]
+    pub fn delete_with(
+        &mut self,
+        resource: &crate::api::Resource,
+        namespace: &str,
+        name: &str,
+        options: &crate::api::DeleteOptions,
+    ) -> crate::api::ApiResult<std::sync::Arc<serde_json::Value>> {
+        self.delete_with_options(resource, namespace, name, options)
+    }
+}
+
+impl crate::firewall::Firewall {
+    #[deprecated = "renamed to `apply_object_change`"]
+    pub fn observe(&mut self, change: &crate::api::ObjectChange) {
+        self.apply_object_change(change)
+    }
+}
+
+pub mod controllers_statefulset {
+    #[deprecated]
+    pub use crate::controllers::statefulset::StatefulSetController as StatefulSets;
+}
+
+pub mod runtime {
+    #[deprecated]
+    pub use crate::runtime::RuntimeEvent as Observation;
+}
+
+pub mod dns {
+    #[deprecated]
+    pub use crate::dns::DnsZone as Zone;
+}
+
+pub mod api_condition {
+    #[deprecated]
+    pub use crate::api::condition::find_condition as find;
+    #[deprecated]
+    pub use crate::api::condition::has_true_condition as is_true;
+    #[deprecated]
+    pub use crate::api::condition::upsert_condition as set;
 }

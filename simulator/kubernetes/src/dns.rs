@@ -22,11 +22,12 @@ use super::{
         resource::{ENDPOINT_SLICES, SERVICES},
     },
     controllers::{
-        endpoints::ServiceTable,
-        object::{Key, Meta},
+        endpoints::DelayedServiceTable,
+        object::{Meta, ObjectKey},
         timings::Timings,
     },
 };
+pub use crate::compat::dns::*;
 
 #[derive(Clone, Debug)]
 enum ServiceRecord {
@@ -36,8 +37,8 @@ enum ServiceRecord {
 }
 
 #[derive(Clone, Debug)]
-struct SliceRecord {
-    service: Key,
+struct EndpointSliceRecord {
+    service: ObjectKey,
     endpoints: Vec<(IpAddr, Option<String>)>,
 }
 
@@ -49,21 +50,21 @@ struct CachedAnswer {
 
 /// The cluster's DNS zone, including its cache and the changes that have not propagated yet.
 #[derive(Debug)]
-pub struct Zone {
+pub struct DnsZone {
     ttl: SignedDuration,
     negative_ttl: SignedDuration,
-    table: ServiceTable<ServiceRecord, SliceRecord>,
+    table: DelayedServiceTable<ServiceRecord, EndpointSliceRecord>,
     cache: BTreeMap<String, CachedAnswer>,
     rotation: usize,
 }
 
-impl Zone {
+impl DnsZone {
     #[must_use]
     pub fn new(timings: &Timings) -> Self {
         Self {
             ttl: timings.dns_cache,
             negative_ttl: timings.dns_negative_cache,
-            table: ServiceTable::default(),
+            table: DelayedServiceTable::default(),
             cache: BTreeMap::new(),
             rotation: 0,
         }
@@ -76,9 +77,9 @@ impl Zone {
     }
 
     /// Records a Service or EndpointSlice change that happened at `now`. DNS lookups see the change from `at` onwards.
-    pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
+    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
         self.table.apply_due_updates(now);
-        self.table.queue(change, at, parse_service, parse_endpoint_slice);
+        self.table.enqueue_change(change, at, parse_service, parse_endpoint_slice);
     }
 
     /// Resolves a name at time `now`. Returns no addresses if the name does not exist.
@@ -124,8 +125,8 @@ impl Zone {
         let short = short.strip_suffix(".svc").unwrap_or(short);
         let labels: Vec<&str> = short.split('.').collect();
         let (host, key) = match labels.as_slice() {
-            [service, namespace] => (None, Key::new(namespace, service)),
-            [host, service, namespace] => (Some(*host), Key::new(namespace, service)),
+            [service, namespace] => (None, ObjectKey::new(namespace, service)),
+            [host, service, namespace] => (Some(*host), ObjectKey::new(namespace, service)),
             _ => return Vec::new(),
         };
         match (self.table.services.get(&key), host) {
@@ -135,7 +136,7 @@ impl Zone {
         }
     }
 
-    fn endpoint_addresses(&self, service: &Key, host: Option<&str>) -> Vec<IpAddr> {
+    fn endpoint_addresses(&self, service: &ObjectKey, host: Option<&str>) -> Vec<IpAddr> {
         let slices = self.table.slices.values().filter(|slice| slice.service == *service);
         let found: BTreeSet<IpAddr> = slices
             .flat_map(|slice| &slice.endpoints)
@@ -153,7 +154,7 @@ fn parse_service(object: &Value) -> Option<ServiceRecord> {
     }
 }
 
-fn parse_endpoint_slice(object: &Value) -> Option<SliceRecord> {
+fn parse_endpoint_slice(object: &Value) -> Option<EndpointSliceRecord> {
     let service = object.label("kubernetes.io/service-name")?;
     let mut endpoints = Vec::new();
     for endpoint in object.items("/endpoints") {
@@ -164,19 +165,19 @@ fn parse_endpoint_slice(object: &Value) -> Option<SliceRecord> {
         let ips = endpoint.items("/addresses").iter().filter_map(|it| it.as_str()?.parse().ok());
         endpoints.extend(ips.map(|ip| (ip, hostname.clone())));
     }
-    Some(SliceRecord { service: Key::new(object.namespace(), service), endpoints })
+    Some(EndpointSliceRecord { service: ObjectKey::new(object.namespace(), service), endpoints })
 }
 
-/// A resolver that queries a shared [`Zone`] at the clock's current time.
+/// A resolver that queries a shared [`DnsZone`] at the clock's current time.
 #[derive(Clone, Debug)]
 pub struct ClusterDns {
-    zone: Arc<Mutex<Zone>>,
+    zone: Arc<Mutex<DnsZone>>,
     clock: Clock,
 }
 
 impl ClusterDns {
     #[must_use]
-    pub fn new(zone: Arc<Mutex<Zone>>, clock: Clock) -> Self {
+    pub fn new(zone: Arc<Mutex<DnsZone>>, clock: Clock) -> Self {
         Self { zone, clock }
     }
 }

@@ -17,7 +17,7 @@ use super::{
         resource::{NAMESPACES, NETWORK_POLICIES, PODS},
     },
     controllers::{
-        object::{Key, Meta},
+        object::{Meta, ObjectKey},
         selector::selects,
     },
 };
@@ -25,9 +25,9 @@ use super::{
 /// Evaluates NetworkPolicies against a cache of pods, namespaces and nodes.
 #[derive(Debug, Default)]
 pub struct Firewall {
-    pods: BTreeMap<Key, Arc<Value>>,
-    namespaces: BTreeMap<Key, Arc<Value>>,
-    policies: BTreeMap<Key, Arc<Value>>,
+    pods: BTreeMap<ObjectKey, Arc<Value>>,
+    namespaces: BTreeMap<ObjectKey, Arc<Value>>,
+    policies: BTreeMap<ObjectKey, Arc<Value>>,
     nodes: BTreeMap<IpAddr, String>,
     /// Fake pods by IP address, so that policies can select hosts that are not pods. See [`Self::add_workload`].
     workloads: BTreeMap<IpAddr, Arc<Value>>,
@@ -47,7 +47,7 @@ impl Firewall {
     }
 
     /// Updates the cache with a change to a pod, namespace or NetworkPolicy.
-    pub fn observe(&mut self, change: &ObjectChange) {
+    pub fn apply_object_change(&mut self, change: &ObjectChange) {
         let known = if change.is_for_resource(&PODS) {
             &mut self.pods
         } else if change.is_for_resource(&NAMESPACES) {
@@ -57,7 +57,7 @@ impl Firewall {
         } else {
             return;
         };
-        let key = Key::from_object(&change.object);
+        let key = ObjectKey::from_object(&change.object);
         if change.deleted {
             known.remove(&key);
         } else {
@@ -118,7 +118,7 @@ impl Firewall {
         let in_namespace = match &peer["namespaceSelector"] {
             Value::Null => pod.namespace() == policy.namespace(),
             selector => {
-                let namespace = self.namespaces.get(&Key::new("", pod.namespace()));
+                let namespace = self.namespaces.get(&ObjectKey::new("", pod.namespace()));
                 namespace.is_some_and(|it| selects(selector, &it["metadata"]["labels"]))
             }
         };
@@ -193,7 +193,7 @@ mod tests {
         api.create(now, "test", &NETWORK_POLICIES, policy).expect("a valid policy");
         let mut firewall = Firewall::default();
         for change in api.changes_since(0) {
-            firewall.observe(&change);
+            firewall.apply_object_change(&change);
         }
         firewall
     }

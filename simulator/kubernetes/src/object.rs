@@ -5,18 +5,18 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::api::condition;
-pub use crate::api::condition::set as set_condition;
+pub use crate::api::condition::upsert_condition as set_condition;
 pub use crate::compat::object::*;
 
 /// The namespace and name that identify an object within its resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Key {
+pub struct ObjectKey {
     /// The namespace, or an empty string for a cluster-scoped object.
     pub namespace: String,
     pub name: String,
 }
 
-impl Key {
+impl ObjectKey {
     #[must_use]
     pub fn from_object(object: &Value) -> Self {
         Self::new(object.namespace(), object.name())
@@ -28,7 +28,7 @@ impl Key {
     }
 }
 
-impl std::fmt::Display for Key {
+impl std::fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if self.namespace.is_empty() {
             f.write_str(&self.name)
@@ -159,11 +159,11 @@ impl Meta for Value {
     }
 
     fn condition(&self, kind: &str) -> Option<&Value> {
-        condition::find(self, kind)
+        condition::find_condition(self, kind)
     }
 
     fn condition_is_true(&self, kind: &str) -> bool {
-        condition::is_true(self, kind)
+        condition::has_true_condition(self, kind)
     }
 
     fn items(&self, pointer: &str) -> &[Value] {

@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use super::{
     api::ObjectChange,
-    controllers::endpoints::ServiceTable,
-    object::{Key, Meta},
+    controllers::endpoints::DelayedServiceTable,
+    object::{Meta, ObjectKey},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,14 +28,14 @@ pub enum Route {
 }
 
 #[derive(Clone, Debug)]
-struct ServiceEntry {
+struct ServiceRoutes {
     ip: IpAddr,
     ports: BTreeMap<u16, String>,
 }
 
 #[derive(Clone, Debug)]
-struct SliceEntry {
-    service: Key,
+struct EndpointSliceRoutes {
+    service: ObjectKey,
     ips: Vec<IpAddr>,
     ports: BTreeMap<String, u16>,
 }
@@ -43,15 +43,15 @@ struct SliceEntry {
 /// The Service routing table that all nodes share.
 #[derive(Debug, Default)]
 pub struct Proxy {
-    table: ServiceTable<ServiceEntry, SliceEntry>,
+    table: DelayedServiceTable<ServiceRoutes, EndpointSliceRoutes>,
     turns: BTreeMap<SocketAddr, usize>,
 }
 
 impl Proxy {
     /// Queues a change of a Service or EndpointSlice. The change takes effect on routing at the later time `at`.
-    pub fn observe(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
+    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
         self.table.apply_due_updates(now);
-        self.table.queue(change, at, parse_service, parse_endpoint_slice);
+        self.table.enqueue_change(change, at, parse_service, parse_endpoint_slice);
     }
 
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {
@@ -93,13 +93,16 @@ fn port_number(value: &Value) -> Option<u16> {
     u16::try_from(value.as_u64()?).ok()
 }
 
-fn parse_service(object: &Value) -> Option<ServiceEntry> {
+fn parse_service(object: &Value) -> Option<ServiceRoutes> {
     let ip = object.text("/spec/clusterIP").parse().ok()?;
     let entry = |port: &Value| Some((port_number(&port["port"])?, port.text("/name").to_owned()));
-    Some(ServiceEntry { ip, ports: object.items("/spec/ports").iter().filter_map(entry).collect() })
+    Some(ServiceRoutes {
+        ip,
+        ports: object.items("/spec/ports").iter().filter_map(entry).collect(),
+    })
 }
 
-fn parse_endpoint_slice(object: &Value) -> Option<SliceEntry> {
+fn parse_endpoint_slice(object: &Value) -> Option<EndpointSliceRoutes> {
     let service = object.label("kubernetes.io/service-name")?;
     let ips = object
         .items("/endpoints")
@@ -110,5 +113,5 @@ fn parse_endpoint_slice(object: &Value) -> Option<SliceEntry> {
         .collect();
     let entry = |port: &Value| Some((port.text("/name").to_owned(), port_number(&port["port"])?));
     let ports = object.items("/ports").iter().filter_map(entry).collect();
-    Some(SliceEntry { service: Key::new(object.namespace(), service), ips, ports })
+    Some(EndpointSliceRoutes { service: ObjectKey::new(object.namespace(), service), ips, ports })
 }

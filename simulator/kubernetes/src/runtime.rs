@@ -4,6 +4,7 @@
 //! Invariants: no call blocks. The runtime wakes the caller when a container exits or a probe finishes, and
 //! [`ContainerRuntime::observe`] returns those events. The kubelet handles probe thresholds, restarts and back-off.
 
+pub use crate::compat::runtime::*;
 use std::{collections::BTreeMap, net::IpAddr};
 
 use jiff::Timestamp;
@@ -82,7 +83,7 @@ pub struct StartFailed {
 
 /// An event that the container runtime reports to the kubelet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Observation {
+pub enum RuntimeEvent {
     /// The container's process ended.
     Exited {
         container: ContainerId,
@@ -135,14 +136,14 @@ pub trait ContainerRuntime: Send {
         files: &BTreeMap<String, Vec<u8>>,
     );
 
-    /// Sends a signal to a container. The exit is reported later as an [`Observation`].
+    /// Sends a signal to a container. The exit is reported later as an [`RuntimeEvent`].
     fn signal(&mut self, container: ContainerId, signal: Signal);
 
-    /// Starts a probe attempt. The result is reported as an [`Observation`] with the same token.
+    /// Starts a probe attempt. The result is reported as an [`RuntimeEvent`] with the same token.
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64);
 
     /// Returns the events since the last call, in order.
-    fn observe(&mut self) -> Vec<Observation>;
+    fn observe(&mut self) -> Vec<RuntimeEvent>;
 
     /// The last lines that a container printed, for `kubectl logs`.
     fn logs(&self, container: ContainerId) -> Vec<String>;

@@ -10,7 +10,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Death, HostId, LoopbackNet, Net, Stream};
+use super::{HostId, KillMode, LoopbackNet, Net, Stream};
 use crate::{clock::Clock, determinism::simulate, trace::Trace};
 
 type AnyNet = Arc<dyn Net>;
@@ -27,7 +27,7 @@ fn run_on_loopback<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let trace = Trace::new(Clock::starting_at(jiff::Timestamp::UNIX_EPOCH), 100);
-        case(Arc::new(LoopbackNet::on_free_range(trace).unwrap())).await;
+        case(Arc::new(LoopbackNet::with_free_address_range(trace).unwrap())).await;
     });
 }
 
@@ -161,7 +161,7 @@ async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
 async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
     let (client, server, mut stream) = connected_pair(&net).await;
     echo_round_trip(&mut stream, "alive").await.unwrap();
-    net.kill(server, Death::Process);
+    net.kill(server, KillMode::Process);
     let mut buffer = [0; 1];
     let error = timeout(IO_TIMEOUT, stream.read(&mut buffer)).await.unwrap().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionReset);
@@ -171,7 +171,7 @@ async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
 
 async fn a_lost_node_is_silent(net: AnyNet) {
     let (client, server, mut stream) = connected_pair(&net).await;
-    net.kill(server, Death::Node);
+    net.kill(server, KillMode::Node);
     let read = timeout(SHORT_DELAY, stream.read(&mut [0; 1])).await;
     assert!(read.is_err(), "the client noticed the node loss");
     let dialled = timeout(SHORT_DELAY, dial(&net, client, server)).await;
@@ -179,7 +179,7 @@ async fn a_lost_node_is_silent(net: AnyNet) {
 }
 
 async fn a_killed_host_runs_again(net: AnyNet) {
-    for death in [Death::Process, Death::Node] {
+    for death in [KillMode::Process, KillMode::Node] {
         let (client, server, _) = connected_pair(&net).await;
         let address = net.ip(server);
         net.kill(server, death);
@@ -200,7 +200,7 @@ async fn killing_a_host_aborts_its_tasks(net: AnyNet) {
     };
     net.spawn(host, Box::pin(heart));
     beats.recv().await.unwrap();
-    net.kill(host, Death::Process);
+    net.kill(host, KillMode::Process);
     let why = "the task is still running or was never dropped";
     while timeout(IO_TIMEOUT, beats.recv()).await.expect(why).is_some() {}
 }
@@ -255,10 +255,10 @@ async fn a_caller_that_dies_while_it_dials_leaves_the_port_free(net: AnyNet) {
             _ = &mut dialling => {}
             () = std::future::ready(()) => {}
         }
-        net.kill(client, Death::Process);
+        net.kill(client, KillMode::Process);
     }
     sleep(SHORT_DELAY).await;
-    net.kill(server, Death::Process);
+    net.kill(server, KillMode::Process);
     start_echo_server(&net, server).await;
 }
 
@@ -290,7 +290,7 @@ async fn a_new_host_on_an_old_address_answers(net: AnyNet) {
                 timeout(IO_TIMEOUT, dial(&net, client, server)).await.unwrap().unwrap();
             assert_eq!(echo_round_trip(&mut stream, "new").await.unwrap(), "new");
             if round % 20 == 0 {
-                net.kill(server, Death::Node);
+                net.kill(server, KillMode::Node);
             }
         }
         net.remove_host(server);
@@ -307,7 +307,7 @@ async fn active_faults_are_reported(net: AnyNet) {
     net.pause(other);
     assert!(!net.is_whole(), "while a host is paused");
     net.resume(other);
-    net.kill(other, Death::Node);
+    net.kill(other, KillMode::Node);
     assert!(!net.is_whole(), "after a node was lost");
     net.remove_host(other);
     assert!(net.is_whole(), "a removed host must not count as a fault");
@@ -330,7 +330,7 @@ fn reachability_reflects_faults() {
         net.pause(other);
         assert_eq!(seen(), (false, false));
         net.resume(other);
-        net.kill(other, Death::Node);
+        net.kill(other, KillMode::Node);
         assert_eq!(seen(), (false, false));
         net.remove_host(other);
         assert!(net.is_whole(), "a removed host must not count as a fault");

@@ -28,7 +28,7 @@ pub(super) struct Boot {
 
 /// The state of a host as seen by one of its tasks or sockets: running, paused, or killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RunState {
+pub(super) enum HostRunState {
     Open,
     /// The host is paused. The task is woken when the host resumes.
     Paused,
@@ -146,7 +146,7 @@ impl Hosts {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    pub(super) fn any_paused(&self) -> bool {
+    pub(super) fn is_any_host_paused(&self) -> bool {
         !self.0.lock().frozen.is_empty()
     }
 
@@ -155,20 +155,20 @@ impl Hosts {
     }
 
     /// Returns whether tasks of `boot` may run. If the host is paused, `context` is woken when it resumes.
-    pub(super) fn run_state(&self, boot: Boot, context: &Context<'_>) -> RunState {
+    pub(super) fn run_state(&self, boot: Boot, context: &Context<'_>) -> HostRunState {
         let mut table = self.0.lock();
         let frozen = table.frozen.contains(&boot.host);
         let host = table.host_mut(boot.host);
         if host.boot != boot.number {
-            return RunState::Dead;
+            return HostRunState::Dead;
         }
         if !frozen {
-            return RunState::Open;
+            return HostRunState::Open;
         }
         if !host.waiting.iter().any(|waker| waker.will_wake(context.waker())) {
             host.waiting.push(context.waker().clone());
         }
-        RunState::Paused
+        HostRunState::Paused
     }
 
     /// Wraps a task so that it suspends while its host is paused, and ends when the host is killed.
@@ -187,15 +187,15 @@ impl Hosts {
     }
 }
 
-const UNKNOWN_HOST_PANIC: &str = "a HostId comes only from Hosts::add, which keeps every host";
+const UNKNOWN_HOST_MESSAGE: &str = "a HostId comes only from Hosts::add, which keeps every host";
 
 impl HostTable {
     fn host(&self, id: HostId) -> &Host {
-        self.hosts.get(&id).expect(UNKNOWN_HOST_PANIC)
+        self.hosts.get(&id).expect(UNKNOWN_HOST_MESSAGE)
     }
 
     fn host_mut(&mut self, id: HostId) -> &mut Host {
-        self.hosts.get_mut(&id).expect(UNKNOWN_HOST_PANIC)
+        self.hosts.get_mut(&id).expect(UNKNOWN_HOST_MESSAGE)
     }
 }
 
@@ -211,9 +211,9 @@ impl Future for HostTask {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         match self.hosts.run_state(self.boot, context) {
-            RunState::Open => self.task.as_mut().poll(context),
-            RunState::Paused => Poll::Pending,
-            RunState::Dead => Poll::Ready(()),
+            HostRunState::Open => self.task.as_mut().poll(context),
+            HostRunState::Paused => Poll::Pending,
+            HostRunState::Dead => Poll::Ready(()),
         }
     }
 }
@@ -252,10 +252,10 @@ mod tests {
         let hosts = hosts(1);
         let host = hosts.add("a").unwrap();
         let (past, context) = (hosts.current_boot(host), Context::from_waker(Waker::noop()));
-        assert_eq!(hosts.run_state(past, &context), RunState::Open);
+        assert_eq!(hosts.run_state(past, &context), HostRunState::Open);
         hosts.end_boot(host);
-        assert_eq!(hosts.run_state(past, &context), RunState::Dead);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Open);
+        assert_eq!(hosts.run_state(past, &context), HostRunState::Dead);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Open);
     }
 
     #[test]
@@ -264,8 +264,8 @@ mod tests {
         let host = hosts.add("a").unwrap();
         let context = Context::from_waker(Waker::noop());
         hosts.pause(host);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Paused);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Paused);
         hosts.end_boot(host);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), RunState::Open);
+        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Open);
     }
 }

@@ -49,7 +49,7 @@ pub struct HostId(pub u32);
 
 /// The way in which a host is killed, which determines what its peers see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Death {
+pub enum KillMode {
     /// The process is killed: peers get a RST, and new connections are refused.
     Process,
     /// The machine is lost: peers get no response, and new connections time out.
@@ -83,7 +83,7 @@ pub trait Net: Send + Sync {
     fn spawn(&self, host: HostId, task: BoxFuture<()>);
 
     /// Immediately ends all tasks and connections of the host. Spawning a task on it afterwards restarts it.
-    fn kill(&self, host: HostId, death: Death);
+    fn kill(&self, host: HostId, death: KillMode);
 
     /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
     fn pause(&self, host: HostId);

@@ -7,10 +7,11 @@ use std::{collections::VecDeque, fmt::Display, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 
 use crate::clock::Clock;
+pub use crate::compat::trace::*;
 
 /// One entry of the trace.
 #[derive(Clone, Debug)]
-pub struct Line {
+pub struct TraceLine {
     /// The zero-based position in the trace.
     pub ordinal: u64,
     /// The time since the simulation started.
@@ -31,7 +32,7 @@ pub struct Trace {
 struct TraceState {
     hash: u64,
     next: u64,
-    lines: VecDeque<Line>,
+    lines: VecDeque<TraceLine>,
     keep: usize,
 }
 
@@ -50,7 +51,8 @@ impl Trace {
     pub fn record(&self, who: impl Display, what: impl Display) {
         let at = self.clock.elapsed();
         let mut record = self.inner.lock();
-        let line = Line { ordinal: record.next, at, who: who.to_string(), what: what.to_string() };
+        let line =
+            TraceLine { ordinal: record.next, at, who: who.to_string(), what: what.to_string() };
         let text = format!("{} {} {}\n", at.as_micros(), line.who, line.what);
         record.hash = text
             .bytes()
@@ -70,14 +72,14 @@ impl Trace {
 
     /// Returns the retained lines whose position is `ordinal` or later.
     #[must_use]
-    pub fn since(&self, ordinal: u64) -> Vec<Line> {
+    pub fn lines_since(&self, ordinal: u64) -> Vec<TraceLine> {
         let record = self.inner.lock();
         record.lines.iter().filter(|line| line.ordinal >= ordinal).cloned().collect()
     }
 
     /// Returns the position of the next line to be recorded.
     #[must_use]
-    pub fn next_ordinal(&self) -> u64 {
+    pub fn next_line_index(&self) -> u64 {
         self.inner.lock().next
     }
 }

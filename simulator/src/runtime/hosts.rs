@@ -5,13 +5,13 @@ use std::{net::IpAddr, sync::Arc};
 use crate::net::Resolve;
 
 /// A pod's name resolver. It resolves the pod's own FQDN itself, like `/etc/hosts`, and other names via cluster DNS.
-pub(super) struct HostsFile {
+pub(super) struct PodHostsResolver {
     /// The pod's FQDN and IP address.
     pub(super) own: Option<(String, IpAddr)>,
     pub(super) dns: Arc<dyn Resolve>,
 }
 
-impl Resolve for HostsFile {
+impl Resolve for PodHostsResolver {
     fn resolve(&self, name: &str) -> Vec<IpAddr> {
         match &self.own {
             Some((own, ip)) if own == name => vec![*ip],
@@ -36,7 +36,7 @@ mod tests {
     fn a_pod_finds_itself_before_dns_knows_it() {
         let ip = IpAddr::from([10, 0, 0, 1]);
         let hosts =
-            HostsFile { own: Some(("demo-0.demo".to_owned(), ip)), dns: Arc::new(EmptyDns) };
+            PodHostsResolver { own: Some(("demo-0.demo".to_owned(), ip)), dns: Arc::new(EmptyDns) };
         assert_eq!(hosts.resolve("demo-0.demo"), [ip]);
         assert!(hosts.resolve("demo-1.demo").is_empty());
     }

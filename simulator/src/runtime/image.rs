@@ -6,7 +6,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use object_store::{ObjectStoreExt, path::Path};
 
-use super::{OneShotExit, OneShotProcess, Process, Program, StartRequest, hosts::HostsFile};
+use super::{
+    ContainerLaunchSpec, OneShotExit, OneShotProcess, Process, StartRequest,
+    hosts::PodHostsResolver,
+};
 use crate::{
     clock::Clock,
     determinism::Seed,
@@ -53,10 +56,10 @@ impl Images for EtcdImages {
         let argv = etcd_argv(&program)?;
         self.starts += 1;
         let seed = self.seed.derive(&format!("{label} start {}", self.starts)).0;
-        let Program { env, files, disks, .. } = program;
-        let launch = etcd::Launch { argv, env, files, disks, version, seed, label };
+        let ContainerLaunchSpec { env, files, disks, .. } = program;
+        let launch = etcd::LaunchOptions { argv, env, files, disks, version, seed, label };
         let net = Arc::clone(&self.net);
-        let resolver = Arc::new(HostsFile {
+        let resolver = Arc::new(PodHostsResolver {
             own: own_name.map(|name| (name, net.ip(host))),
             dns: Arc::clone(&self.resolver),
         });
@@ -68,13 +71,13 @@ impl Images for EtcdImages {
 const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 
 /// The simulated time that `etcdutl` takes to restore a snapshot.
-const RESTORE_DELAY: Duration = Duration::from_millis(80);
+const SNAPSHOT_RESTORE_DURATION: Duration = Duration::from_millis(80);
 
 impl EtcdImages {
     /// Starts a simulated `etcdutl`, which supports only `snapshot restore FILE …` and `version`.
-    fn start_etcdutl(&self, host: HostId, program: Program) -> Box<dyn Process> {
+    fn start_etcdutl(&self, host: HostId, program: ContainerLaunchSpec) -> Box<dyn Process> {
         let work = async move {
-            tokio::time::sleep(RESTORE_DELAY).await;
+            tokio::time::sleep(SNAPSHOT_RESTORE_DURATION).await;
             match run_etcdutl(&program).await {
                 Ok(()) => OneShotExit { code: 0, words: String::new() },
                 Err(why) => OneShotExit { code: 1, words: format!("Error: {why}") },
@@ -100,11 +103,11 @@ impl EtcdImages {
 
 /// Returns the container's command line, or the default one if it has none. Fails unless the first word is `etcd` or
 /// its full path: the official image has no entrypoint, so even a container's `args` must start with the program.
-fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
-    const COMMAND: &str = "/usr/local/bin/etcd";
+fn etcd_argv(program: &ContainerLaunchSpec) -> Result<Vec<String>, StartFailed> {
+    const ETCD_BINARY_PATH: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {
-        None => Ok(vec![COMMAND.to_owned()]),
-        Some("etcd" | COMMAND) => Ok(program.argv.clone()),
+        None => Ok(vec![ETCD_BINARY_PATH.to_owned()]),
+        Some("etcd" | ETCD_BINARY_PATH) => Ok(program.argv.clone()),
         Some(other) => Err(StartFailed {
             reason: "RunContainerError".to_owned(),
             message: format!(
@@ -116,7 +119,7 @@ fn etcd_argv(program: &Program) -> Result<Vec<String>, StartFailed> {
     }
 }
 
-async fn run_etcdutl(program: &Program) -> Result<(), String> {
+async fn run_etcdutl(program: &ContainerLaunchSpec) -> Result<(), String> {
     if program.argv.get(1).map(String::as_str) == Some("version") {
         return Ok(());
     }
@@ -129,13 +132,13 @@ async fn run_etcdutl(program: &Program) -> Result<(), String> {
     let missing = || format!("open {file}: no such file or directory");
     let (folder, name) = file.rsplit_once('/').ok_or_else(missing)?;
     let disk = program.disks.get(folder).ok_or_else(missing)?;
-    let read = disk.files().get(&Path::from(name)).await;
+    let read = disk.non_etcd_files().get(&Path::from(name)).await;
     let bytes = read.map_err(|_| missing())?.bytes().await;
     let bytes = bytes.map_err(|error| error.to_string())?;
     etcd::restore(arguments, &bytes, &program.disks).map_err(|failed| failed.to_string())
 }
 
-struct EtcdProcess(etcd::Running);
+struct EtcdProcess(etcd::ProcessHandle);
 
 impl Process for EtcdProcess {
     fn terminate(&self) {
@@ -148,7 +151,7 @@ impl Process for EtcdProcess {
     }
 
     fn glance(&self) -> Option<StatusSnapshot> {
-        self.0.glance()
+        self.0.status_snapshot()
     }
 
     fn grow_database(&self, bytes: u64) -> bool {
@@ -156,7 +159,7 @@ impl Process for EtcdProcess {
     }
 
     fn damage_database(&self) -> bool {
-        self.0.corrupt_database()
+        self.0.flip_database_bit()
     }
 
     fn has_corrupt_alarm(&self) -> bool {
@@ -164,11 +167,11 @@ impl Process for EtcdProcess {
     }
 
     fn refresh_files(&self, changed: BTreeMap<String, Vec<u8>>) {
-        self.0.refresh_files(changed);
+        self.0.update_mounted_files(changed);
     }
 
     fn status_at_once(&self, probe: &HttpProbe) -> Option<u16> {
-        self.0.status_at_once(probe.port, &probe.path)
+        self.0.predict_http_status(probe.port, &probe.path)
     }
 
     fn logs(&self) -> Vec<String> {

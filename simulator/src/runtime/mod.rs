@@ -26,10 +26,10 @@ use tokio::sync::Notify;
 
 pub use image::{EtcdImages, Images};
 pub use one_shot::{OneShotExit, OneShotProcess};
-pub use program::{Process, Program, StartRequest};
-pub use stand_in::StandIn;
+pub use program::{ContainerLaunchSpec, Process, StartRequest};
+pub use stand_in::ImageSubstitute;
 
-use self::{stand_in::repository, volumes::Volumes};
+use self::{stand_in::image_repository, volumes::Volumes};
 pub use crate::compat::runtime::*;
 use crate::{
     clock::Clock,
@@ -38,18 +38,18 @@ use crate::{
         api::MESH_IMAGE,
         firewall::Firewall,
         runtime::{
-            Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal,
+            Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal,
             StartFailed,
         },
     },
-    net::{Death, HostId, Net},
+    net::{HostId, KillMode, Net},
 };
 
 /// Exit code of a process that was killed: 128 + SIGKILL.
 const SIGKILL_EXIT_CODE: i32 = 137;
 
 /// The delay between a process's exit and the closing of its sockets, which lets its last writes be sent.
-const TEARDOWN_DELAY: Duration = Duration::from_millis(3);
+const SOCKET_CLOSE_DELAY_AFTER_EXIT: Duration = Duration::from_millis(3);
 
 /// A container runtime whose containers run simulated programs. Clones share the same containers, so the kubelets can
 /// hold one clone while a test injects faults through another.
@@ -65,7 +65,7 @@ pub struct SimRuntime {
 struct RuntimeState {
     images: Box<dyn Images>,
     /// The substitutes for images that are not simulated, keyed by image repository.
-    stand_ins: BTreeMap<String, StandIn>,
+    stand_ins: BTreeMap<String, ImageSubstitute>,
     registry_down: bool,
     pods: BTreeMap<String, PodSandbox>,
     containers: BTreeMap<ContainerId, ContainerState>,
@@ -74,7 +74,7 @@ struct RuntimeState {
     nodes: BTreeMap<String, HostId>,
     firewall: Arc<Mutex<Firewall>>,
     volumes: Volumes,
-    observations: Vec<Observation>,
+    observations: Vec<RuntimeEvent>,
 }
 
 impl RuntimeState {
@@ -113,7 +113,10 @@ impl SimRuntime {
     ) -> Self {
         let inner = RuntimeState {
             images: Box::new(images),
-            stand_ins: BTreeMap::from([(repository(MESH_IMAGE).to_owned(), StandIn::Idles)]),
+            stand_ins: BTreeMap::from([(
+                image_repository(MESH_IMAGE).to_owned(),
+                ImageSubstitute::Idles,
+            )]),
             registry_down: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
@@ -134,13 +137,13 @@ impl SimRuntime {
     }
 
     /// Makes containers with `image`, of any tag, behave as `with` says. Used for images that are not simulated.
-    pub fn register_stand_in(&self, image: &str, with: StandIn) {
-        self.inner.lock().stand_ins.insert(repository(image).to_owned(), with);
+    pub fn register_image_substitute(&self, image: &str, with: ImageSubstitute) {
+        self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), with);
     }
 
     /// Returns the network host of the pod's current sandbox.
     #[must_use]
-    pub fn host_of(&self, namespace: &str, pod: &str) -> Option<HostId> {
+    pub fn pod_host_id(&self, namespace: &str, pod: &str) -> Option<HostId> {
         self.inner.lock().find_pod(namespace, pod).map(|pod| pod.host)
     }
 
@@ -155,7 +158,7 @@ impl SimRuntime {
     }
 
     #[must_use]
-    pub fn hosts_in(&self, namespace: &str) -> Vec<HostId> {
+    pub fn pod_hosts_in_namespace(&self, namespace: &str) -> Vec<HostId> {
         let inner = self.inner.lock();
         let pods = inner.pods.values();
         pods.filter(|pod| pod.sandbox.namespace == namespace).map(|pod| pod.host).collect()
@@ -163,13 +166,13 @@ impl SimRuntime {
 
     /// Returns the network host from which the node's kubelet sends probes.
     #[must_use]
-    pub fn node_host(&self, node: &str) -> Option<HostId> {
+    pub fn node_host_id(&self, node: &str) -> Option<HostId> {
         self.inner.lock().nodes.get(node).copied()
     }
 
     /// Returns the disk of a PersistentVolume, if it has ever been mounted.
     #[must_use]
-    pub fn disk(&self, volume: &str) -> Option<Disk> {
+    pub fn persistent_volume_disk(&self, volume: &str) -> Option<Disk> {
         self.inner.lock().volumes.persistent_disk(volume)
     }
 
@@ -180,14 +183,14 @@ impl SimRuntime {
 
     /// Kills the pod's main process with SIGKILL.
     pub fn kill_pod_process(&self, namespace: &str, pod: &str) {
-        if let Some(container) = self.main_container(namespace, pod) {
+        if let Some(container) = self.running_main_container_id(namespace, pod) {
             self.kill(container, false);
         }
     }
 
     /// OOM-kills the pod's main process. Returns whether one was running.
     pub fn oom_kill(&self, namespace: &str, pod: &str) -> bool {
-        let Some(container) = self.main_container(namespace, pod) else { return false };
+        let Some(container) = self.running_main_container_id(namespace, pod) else { return false };
         self.kill(container, true);
         true
     }
@@ -202,7 +205,7 @@ impl SimRuntime {
     /// Flips a bit in the database of the pod's etcd member, in data that no client reads. Returns `false` if no member
     /// is serving in the pod.
     #[must_use]
-    pub fn damage_database(&self, namespace: &str, pod: &str) -> bool {
+    pub fn corrupt_database(&self, namespace: &str, pod: &str) -> bool {
         self.with_main_process(namespace, pod, |process| process.damage_database())
     }
 
@@ -218,11 +221,11 @@ impl SimRuntime {
         pod: &str,
         action: impl Fn(&dyn Process) -> bool,
     ) -> bool {
-        let Some(container) = self.main_container(namespace, pod) else { return false };
+        let Some(container) = self.running_main_container_id(namespace, pod) else { return false };
         self.inner.lock().containers.get(&container).is_some_and(|it| action(it.process.as_ref()))
     }
 
-    fn main_container(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
+    fn running_main_container_id(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
         let uid = &inner.find_pod(namespace, pod)?.sandbox.uid;
         let mut running = inner.containers.iter().filter(|(_, it)| it.is_running_main());
@@ -240,7 +243,7 @@ impl SimRuntime {
             pod.filter(|_| !running.is_sidecar).map(|pod| pod.host)
         };
         if let Some(host) = host {
-            self.net.kill(host, Death::Process);
+            self.net.kill(host, KillMode::Process);
         }
         self.report_exit(container, SIGKILL_EXIT_CODE, out_of_memory);
     }
@@ -250,7 +253,7 @@ impl SimRuntime {
         let mut inner = self.inner.lock();
         let Some(running) = inner.containers.get_mut(&container) else { return };
         if !std::mem::replace(&mut running.ended, true) {
-            inner.observations.push(Observation::Exited { container, code, out_of_memory, at });
+            inner.observations.push(RuntimeEvent::Exited { container, code, out_of_memory, at });
             self.wake.notify_one();
         }
     }
@@ -269,7 +272,7 @@ impl SimRuntime {
     }
 
     fn report_probe_result(&self, container: ContainerId, token: u64, result: Result<u16, String>) {
-        self.inner.lock().observations.push(Observation::Probed { container, token, result });
+        self.inner.lock().observations.push(RuntimeEvent::Probed { container, token, result });
         self.wake.notify_one();
     }
 
@@ -282,12 +285,12 @@ impl SimRuntime {
         let runtime = self.clone();
         tokio::spawn(async move {
             let code = exited.await;
-            tokio::time::sleep(TEARDOWN_DELAY).await;
+            tokio::time::sleep(SOCKET_CLOSE_DELAY_AFTER_EXIT).await;
             let is_main = ContainerState::is_running_main;
             let is_running = runtime.inner.lock().containers.get(&container).is_some_and(is_main);
             if is_running {
                 // The kernel closes what the process left open.
-                runtime.net.kill(host, Death::Process);
+                runtime.net.kill(host, KillMode::Process);
             }
             runtime.report_exit(container, code, false);
         });
@@ -296,8 +299,9 @@ impl SimRuntime {
 
 impl ContainerRuntime for SimRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
-        let error =
-            |error: std::io::Error| start_failure("FailedCreatePodSandBox", &error.to_string());
+        let error = |error: std::io::Error| {
+            start_failed_error("FailedCreatePodSandBox", &error.to_string())
+        };
         let mut inner = self.inner.lock();
         if !inner.nodes.contains_key(&sandbox.node) {
             let node = self.net.add_host(&sandbox.node).map_err(error)?;
@@ -319,7 +323,7 @@ impl ContainerRuntime for SimRuntime {
     }
 
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
-        let (id, host) = self.inner.lock().start_in_pod(pod_uid, container)?;
+        let (id, host) = self.inner.lock().start_container_in_pod(pod_uid, container)?;
         self.watch_for_exit(id, host);
         Ok(id)
     }
@@ -359,13 +363,13 @@ impl ContainerRuntime for SimRuntime {
         let (runtime, probe) = (self.clone(), probe.clone());
         let to = SocketAddr::new(self.net.ip(pod.host), probe.port);
         let attempt = async move {
-            let result = probe::get(runtime.net.connect(node, to), to, &probe).await;
+            let result = probe::http_get(runtime.net.connect(node, to), to, &probe).await;
             runtime.report_probe_result(container, token, result);
         };
         self.net.spawn(node, Box::pin(attempt));
     }
 
-    fn observe(&mut self) -> Vec<Observation> {
+    fn observe(&mut self) -> Vec<RuntimeEvent> {
         std::mem::take(&mut self.inner.lock().observations)
     }
 
@@ -384,6 +388,6 @@ impl ContainerRuntime for SimRuntime {
     }
 }
 
-fn start_failure(reason: &str, message: &str) -> StartFailed {
+fn start_failed_error(reason: &str, message: &str) -> StartFailed {
     StartFailed { reason: reason.to_owned(), message: message.to_owned() }
 }

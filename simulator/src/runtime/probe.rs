@@ -12,13 +12,14 @@ use tokio::{
     time::timeout,
 };
 
+pub use crate::compat::runtime_probe::*;
 use crate::kubernetes::runtime::HttpProbe;
 
 /// Probes the pod at `to` and returns the HTTP status code.
 ///
 /// # Errors
 /// The kubelet's error message, if the connection fails or the probe times out.
-pub async fn get<S>(
+pub async fn http_get<S>(
     connecting: impl Future<Output = io::Result<S>>,
     to: SocketAddr,
     probe: &HttpProbe,

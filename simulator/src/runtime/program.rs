@@ -10,7 +10,7 @@ use crate::{
 
 /// The image, command line, environment and mounts of a container.
 #[derive(Clone, Debug)]
-pub struct Program {
+pub struct ContainerLaunchSpec {
     pub image: String,
     /// The container's command and arguments. If empty, the image's default command runs.
     pub argv: Vec<String>,
@@ -28,7 +28,7 @@ pub struct StartRequest {
     pub label: String,
     /// The pod's FQDN, as listed in its `/etc/hosts`.
     pub own_name: Option<String>,
-    pub program: Program,
+    pub program: ContainerLaunchSpec,
 }
 
 pub trait Process: Send {

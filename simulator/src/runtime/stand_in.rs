@@ -3,7 +3,7 @@
 use super::Images;
 
 /// The behavior of containers whose image is not simulated.
-pub enum StandIn {
+pub enum ImageSubstitute {
     /// The container idles until it is terminated.
     Idles,
     /// The container runs the given simulated program, without access to persistent volumes. Files that the program
@@ -12,7 +12,7 @@ pub enum StandIn {
 }
 
 /// Returns the image name without tag or digest: `busybox` for `busybox:1.35`.
-pub(super) fn repository(image: &str) -> &str {
+pub(super) fn image_repository(image: &str) -> &str {
     let name = image.split('@').next().unwrap_or(image);
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
 }
@@ -23,7 +23,7 @@ mod tests {
     fn a_registry_port_is_not_a_tag() {
         for image in ["example.org:5000/a", "example.org:5000/a:1", "example.org:5000/a:1@sha256:0"]
         {
-            assert_eq!(super::repository(image), "example.org:5000/a");
+            assert_eq!(super::image_repository(image), "example.org:5000/a");
         }
     }
 }

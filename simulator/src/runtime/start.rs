@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ContainerState, Process, Program, RuntimeState, StandIn, StartRequest,
-    idle_sidecar::IdleSidecar, stand_in::repository, start_failure, volumes,
+    ContainerLaunchSpec, ContainerState, ImageSubstitute, Process, RuntimeState, StartRequest,
+    idle_sidecar::IdleSidecar, stand_in::image_repository, start_failed_error, volumes,
 };
 use crate::{
     kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
@@ -14,7 +14,7 @@ use crate::{
 };
 
 impl RuntimeState {
-    pub(super) fn start_in_pod(
+    pub(super) fn start_container_in_pod(
         &mut self,
         pod_uid: &str,
         container: &Container,
@@ -22,15 +22,15 @@ impl RuntimeState {
         let image = &container.image;
         if self.registry_down {
             let why = format!("failed to pull image \"{image}\": dial tcp: i/o timeout");
-            return Err(start_failure("ErrImagePull", &why));
+            return Err(start_failed_error("ErrImagePull", &why));
         }
-        let failed = |why| start_failure("CreateContainerError", why);
+        let failed = |why| start_failed_error("CreateContainerError", why);
         let pod = self.pods.get(pod_uid).ok_or_else(|| failed("no sandbox"))?;
-        let program = Program {
+        let program = ContainerLaunchSpec {
             image: image.clone(),
             argv: container.command.iter().chain(&container.args).cloned().collect(),
             env: container.env.clone(),
-            files: self.visible_files(pod_uid, container),
+            files: self.files_visible_to_container(pod_uid, container),
             disks: self.volumes.mount(pod_uid, container),
         };
         let start = StartRequest {
@@ -42,15 +42,15 @@ impl RuntimeState {
         let is_busy =
             self.containers.values().any(|it| it.pod_uid == pod_uid && it.is_running_main());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
-        let stand_in = self.stand_ins.get_mut(repository(image));
-        let is_sidecar = matches!(stand_in, Some(StandIn::Idles));
+        let stand_in = self.stand_ins.get_mut(image_repository(image));
+        let is_sidecar = matches!(stand_in, Some(ImageSubstitute::Idles));
         let process: Box<dyn Process> = match stand_in {
-            Some(StandIn::Idles) => Box::new(IdleSidecar::default()),
+            Some(ImageSubstitute::Idles) => Box::new(IdleSidecar::default()),
             _ if is_busy => return Err(failed("not modelled: several containers in one pod")),
-            Some(StandIn::Prepares(_)) if has_data => {
+            Some(ImageSubstitute::Prepares(_)) if has_data => {
                 return Err(failed("not modelled: a script on a persistent volume"));
             }
-            Some(StandIn::Prepares(images)) => images.start(start)?,
+            Some(ImageSubstitute::Prepares(images)) => images.start(start)?,
             None => self.images.start(start)?,
         };
         self.last_id += 1;
@@ -61,7 +61,11 @@ impl RuntimeState {
 
     /// Returns the files that a container can read, by path: its mounted ConfigMaps and Secrets, plus the files that
     /// the pod's earlier containers wrote below one of this container's mount paths.
-    fn visible_files(&self, pod_uid: &str, container: &Container) -> BTreeMap<String, Vec<u8>> {
+    fn files_visible_to_container(
+        &self,
+        pod_uid: &str,
+        container: &Container,
+    ) -> BTreeMap<String, Vec<u8>> {
         let before = self.containers.values().filter(|it| it.pod_uid == pod_uid);
         let is_seen =
             |path: &str| container.mounts.keys().any(|it| path.starts_with(&format!("{it}/")));

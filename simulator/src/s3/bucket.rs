@@ -14,10 +14,10 @@ use sha2::{Digest, Sha256};
 
 const MAX_LIST_KEYS: usize = 1000;
 
-type Query = BTreeMap<String, String>;
+type QueryParams = BTreeMap<String, String>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Object {
+struct StoredObject {
     content: Bytes,
     modified: Timestamp,
 }
@@ -35,7 +35,7 @@ pub enum UploadRule {
 pub struct Bucket {
     name: String,
     rules: Vec<UploadRule>,
-    objects: BTreeMap<String, Object>,
+    objects: BTreeMap<String, StoredObject>,
     /// The parts of each incomplete multipart upload, by upload ID and part number.
     uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
     uploads_started: u64,
@@ -81,7 +81,7 @@ impl Bucket {
     }
 
     /// Sets the rules that later uploads must satisfy.
-    pub fn set_rules(&mut self, rules: &[UploadRule]) {
+    pub fn set_upload_rules(&mut self, rules: &[UploadRule]) {
         self.rules = rules.to_vec();
     }
 
@@ -96,7 +96,7 @@ impl Bucket {
 
     /// Returns the time at which the object was last written.
     #[must_use]
-    pub fn modified(&self, key: &str) -> Option<Timestamp> {
+    pub fn last_modified(&self, key: &str) -> Option<Timestamp> {
         self.objects.get(key).map(|object| object.modified)
     }
 
@@ -107,7 +107,7 @@ impl Bucket {
 
     /// Stores an object directly, bypassing the S3 API, unless the key exists.
     pub fn insert_if_absent(&mut self, key: &str, content: Bytes, modified: Timestamp) {
-        self.objects.entry(key.to_owned()).or_insert(Object { content, modified });
+        self.objects.entry(key.to_owned()).or_insert(StoredObject { content, modified });
     }
 
     /// Flips one bit of an object to simulate bit rot. Returns `false` if the object is missing or empty.
@@ -164,7 +164,7 @@ impl Bucket {
     fn check_upload_rules(
         &self,
         method: &Method,
-        query: &Query,
+        query: &QueryParams,
         headers: &HeaderMap,
     ) -> Option<S3Response> {
         let has_checksum = headers.keys().any(|name| {
@@ -187,7 +187,13 @@ impl Bucket {
         })
     }
 
-    fn put_object(&mut self, now: Timestamp, key: &str, query: &Query, body: Bytes) -> S3Response {
+    fn put_object(
+        &mut self,
+        now: Timestamp,
+        key: &str,
+        query: &QueryParams,
+        body: Bytes,
+    ) -> S3Response {
         let tag = compute_etag(&body);
         let part = query.get("partNumber").and_then(|it| it.parse().ok());
         match (query.get("uploadId"), part) {
@@ -195,13 +201,20 @@ impl Bucket {
                 Some(parts) => drop(parts.insert(part, body)),
                 None => return no_such_upload(),
             },
-            _ => drop(self.objects.insert(key.to_owned(), Object { content: body, modified: now })),
+            _ => drop(
+                self.objects.insert(key.to_owned(), StoredObject { content: body, modified: now }),
+            ),
         }
         S3Response::new(StatusCode::OK).with_header(ETAG, tag)
     }
 
     /// Starts or completes a multipart upload. Completing uses all uploaded parts and ignores the request's part list.
-    fn handle_multipart_upload(&mut self, now: Timestamp, key: &str, query: &Query) -> S3Response {
+    fn handle_multipart_upload(
+        &mut self,
+        now: Timestamp,
+        key: &str,
+        query: &QueryParams,
+    ) -> S3Response {
         let Some(upload) = query.get("uploadId") else {
             self.uploads_started += 1;
             let upload = format!("upload-{}", self.uploads_started);
@@ -212,7 +225,7 @@ impl Bucket {
         let Some(parts) = self.uploads.remove(upload) else { return no_such_upload() };
         let content: Bytes = parts.into_values().flatten().collect::<Vec<u8>>().into();
         let etag = compute_etag(&content);
-        self.objects.insert(key.to_owned(), Object { content, modified: now });
+        self.objects.insert(key.to_owned(), StoredObject { content, modified: now });
         let etag = etag.replace('"', "&quot;");
         S3Response::from_xml("CompleteMultipartUploadResult", &format!("<ETag>{etag}</ETag>"))
     }
@@ -242,7 +255,7 @@ impl Bucket {
         response
     }
 
-    fn list_objects(&self, query: &Query) -> S3Response {
+    fn list_objects(&self, query: &QueryParams) -> S3Response {
         let text = |name: &str| query.get(name).map(String::as_str).unwrap_or_default();
         let (prefix, after) = (text("prefix"), text("continuation-token"));
         let mut found =
@@ -305,7 +318,7 @@ fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }
 
-fn parse_query(uri: &Uri) -> Query {
+fn parse_query(uri: &Uri) -> QueryParams {
     let pairs = uri.query().into_iter().flat_map(|query| query.split('&'));
     pairs
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))

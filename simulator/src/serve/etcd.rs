@@ -9,48 +9,48 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 
 use crate::{
     determinism::Seed,
-    etcd::{Disk, Exit, Launch, Running, Version, launch},
+    etcd::{Disk, LaunchOptions, ProcessExit, ProcessHandle, Version, launch},
     net::{BoxFuture, Resolve},
     world::Platform,
 };
 
 /// The etcd version to simulate by default: the newest for which the project has recordings of real etcd.
-const DEFAULT_VERSION: Version = Version::new(3, 6, 16);
-const MAX_MEMBERS: u8 = 9;
+const DEFAULT_ETCD_VERSION: Version = Version::new(3, 6, 16);
+const MAX_STANDALONE_MEMBERS: u8 = 9;
 
 /// The size and version of a standalone etcd cluster, written on the command line as `3` or `3@3.5.21`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClusterSpec {
+pub struct StandaloneEtcdSpec {
     pub size: u8,
     pub version: Version,
 }
 
-/// The error for a string that is not a valid [`ClusterSpec`].
+/// The error for a string that is not a valid [`StandaloneEtcdSpec`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot parse {0:?} as an etcd cluster: use SIZE or SIZE@VERSION, for example 3@3.5.21, \
-     with 1 to {MAX_MEMBERS} members"
+     with 1 to {MAX_STANDALONE_MEMBERS} members"
 )]
 pub struct ParseClusterSpecError(String);
 
-impl FromStr for ClusterSpec {
+impl FromStr for StandaloneEtcdSpec {
     type Err = ParseClusterSpecError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let wrong = || ParseClusterSpecError(text.to_owned());
         let (size, version) = match text.split_once('@') {
             Some((size, version)) => (size, version.parse().map_err(|_| wrong())?),
-            None => (text, DEFAULT_VERSION),
+            None => (text, DEFAULT_ETCD_VERSION),
         };
         let size = size.parse().map_err(|_| wrong())?;
-        if !(1..=MAX_MEMBERS).contains(&size) {
+        if !(1..=MAX_STANDALONE_MEMBERS).contains(&size) {
             return Err(wrong());
         }
         Ok(Self { size, version })
     }
 }
 
-impl fmt::Display for ClusterSpec {
+impl fmt::Display for StandaloneEtcdSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} members of etcd {}", self.size, self.version)
     }
@@ -58,12 +58,12 @@ impl fmt::Display for ClusterSpec {
 
 pub(super) struct ExitedMember {
     pub(super) name: String,
-    pub(super) exit: Exit,
+    pub(super) exit: ProcessExit,
 }
 
 pub(super) struct StandaloneClusters {
     /// The spec and client URLs of each cluster.
-    pub(super) endpoints: Vec<(ClusterSpec, Vec<String>)>,
+    pub(super) endpoints: Vec<(StandaloneEtcdSpec, Vec<String>)>,
     exits: FuturesUnordered<BoxFuture<ExitedMember>>,
 }
 
@@ -76,7 +76,7 @@ impl StandaloneClusters {
         platform: &Platform,
         resolver: &Arc<dyn Resolve>,
         seed: Seed,
-        specs: &[ClusterSpec],
+        specs: &[StandaloneEtcdSpec],
     ) -> io::Result<Self> {
         let mut clusters = Self { endpoints: Vec::new(), exits: FuturesUnordered::new() };
         for (number, spec) in specs.iter().enumerate() {
@@ -88,8 +88,8 @@ impl StandaloneClusters {
             let addresses: Vec<IpAddr> = hosts.iter().map(|host| platform.net.ip(*host)).collect();
             for (member, host) in hosts.into_iter().enumerate() {
                 let label = format!("{cluster}/m{member}");
-                let start = Launch {
-                    argv: member_flags(&cluster, member, &addresses),
+                let start = LaunchOptions {
+                    argv: member_bootstrap_flags(&cluster, member, &addresses),
                     env: BTreeMap::new(),
                     files: BTreeMap::new(),
                     disks: BTreeMap::from([("/data".to_owned(), Disk::new())]),
@@ -117,7 +117,7 @@ impl StandaloneClusters {
     }
 }
 
-fn wait_for_exit(name: String, running: Running) -> BoxFuture<ExitedMember> {
+fn wait_for_exit(name: String, running: ProcessHandle) -> BoxFuture<ExitedMember> {
     Box::pin(async move {
         let exit = running.exited().await;
         ExitedMember { name, exit }
@@ -125,7 +125,7 @@ fn wait_for_exit(name: String, running: Running) -> BoxFuture<ExitedMember> {
 }
 
 /// Returns the etcd flags that statically bootstrap this member.
-fn member_flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
+fn member_bootstrap_flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
     let peers = addresses.iter().enumerate();
     let listed: Vec<String> =
         peers.map(|(index, ip)| format!("m{index}=http://{ip}:2380")).collect();
@@ -151,10 +151,10 @@ mod tests {
 
     #[test]
     fn a_cluster_is_written_as_size_and_version() {
-        let read = |text: &str| text.parse::<ClusterSpec>();
+        let read = |text: &str| text.parse::<StandaloneEtcdSpec>();
         let version = Version::new(3, 5, 21);
-        assert_eq!(read("3@3.5.21"), Ok(ClusterSpec { size: 3, version }));
-        assert_eq!(read("1").map(|spec| spec.version), Ok(DEFAULT_VERSION));
+        assert_eq!(read("3@3.5.21"), Ok(StandaloneEtcdSpec { size: 3, version }));
+        assert_eq!(read("1").map(|spec| spec.version), Ok(DEFAULT_ETCD_VERSION));
         for wrong in ["", "0", "10", "x", "3@", "3@3.5", "@3.5.21", "3@3.5.21@1"] {
             let error = read(wrong).unwrap_err().to_string();
             assert!(error.contains("SIZE@VERSION"), "{error}");

@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::kubeconfig::{GENERATED_MARKER, can_overwrite};
+use super::kubeconfig::{GENERATED_FILE_HEADER, can_overwrite};
 
 #[derive(Debug, thiserror::Error)]
 #[error("write the hosts file {path}: {source}; name another file with --hosts")]
@@ -52,7 +52,11 @@ impl HostsFile {
         if self.written.as_ref() == Some(&names) {
             return Ok(());
         }
-        let text = format!("{GENERATED_MARKER}\n{}\n{}", self.system_hosts, format_entries(&names));
+        let text = format!(
+            "{GENERATED_FILE_HEADER}\n{}\n{}",
+            self.system_hosts,
+            format_hosts_file_lines(&names)
+        );
         self.overwrite(&text)
             .map_err(|source| HostsFileError { path: self.path.clone(), source })?;
         self.written = Some(names);
@@ -72,7 +76,7 @@ impl Drop for HostsFile {
     }
 }
 
-fn format_entries(names: &DnsRecords) -> String {
+fn format_hosts_file_lines(names: &DnsRecords) -> String {
     let mut text = String::new();
     for (name, addresses) in names {
         for address in addresses {

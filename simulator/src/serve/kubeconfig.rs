@@ -9,9 +9,9 @@ use std::{
 };
 
 /// The first line of every generated file, which marks it as safe to overwrite.
-pub(super) const GENERATED_MARKER: &str = "# Written by `simulator serve`.";
+pub(super) const GENERATED_FILE_HEADER: &str = "# Written by `simulator serve`.";
 
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const SERVER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 pub enum KubeconfigError {
@@ -29,7 +29,7 @@ pub enum KubeconfigError {
 /// Whether `path` does not exist or was written by this program.
 pub(super) fn can_overwrite(path: &Path) -> io::Result<bool> {
     match fs::read_to_string(path) {
-        Ok(present) => Ok(present.starts_with(GENERATED_MARKER)),
+        Ok(present) => Ok(present.starts_with(GENERATED_FILE_HEADER)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
         Err(error) => Err(error),
     }
@@ -39,7 +39,7 @@ pub(super) fn can_overwrite(path: &Path) -> io::Result<bool> {
 ///
 /// # Errors
 /// If the file cannot be written, or exists and was not written by this program.
-pub fn write(path: &Path, address: SocketAddr) -> Result<(), KubeconfigError> {
+pub fn write_kubeconfig(path: &Path, address: SocketAddr) -> Result<(), KubeconfigError> {
     let failed = |source| KubeconfigError::Write { path: path.to_owned(), source };
     if !can_overwrite(path).map_err(failed)? {
         return Err(KubeconfigError::SomebodyElses(path.to_owned()));
@@ -48,8 +48,9 @@ pub fn write(path: &Path, address: SocketAddr) -> Result<(), KubeconfigError> {
 }
 
 /// Removes the kubeconfig at `path` if this program wrote it.
-pub fn remove(path: &Path) {
-    let ours = fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_MARKER));
+pub fn remove_generated_kubeconfig(path: &Path) {
+    let ours =
+        fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_FILE_HEADER));
     if ours {
         // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);
@@ -65,7 +66,7 @@ impl TemporaryKubeconfig {
         if !can_overwrite(path).map_err(failed)? {
             return Err(KubeconfigError::SomebodyElses(path.to_owned()));
         }
-        if is_in_use(path, address) {
+        if is_used_by_other_server(path, address) {
             return Err(failed(io::Error::other("a running simulator uses it")));
         }
         let mut draft = path.as_os_str().to_owned();
@@ -81,22 +82,24 @@ impl TemporaryKubeconfig {
 }
 
 /// Whether the kubeconfig at `path` names a server that accepts connections, other than this server (`own`).
-fn is_in_use(path: &Path, own: SocketAddr) -> bool {
+fn is_used_by_other_server(path: &Path, own: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
     let server =
         text.lines().find_map(|it| it.trim().strip_prefix("server: http://")?.parse().ok());
-    server.is_some_and(|it| it != own && TcpStream::connect_timeout(&it, PROBE_TIMEOUT).is_ok())
+    server.is_some_and(|it| {
+        it != own && TcpStream::connect_timeout(&it, SERVER_CONNECT_TIMEOUT).is_ok()
+    })
 }
 
 impl Drop for TemporaryKubeconfig {
     fn drop(&mut self) {
-        remove(&self.0);
+        remove_generated_kubeconfig(&self.0);
     }
 }
 
 fn render_kubeconfig(address: SocketAddr) -> String {
     format!(
-        "{GENERATED_MARKER}
+        "{GENERATED_FILE_HEADER}
 apiVersion: v1
 kind: Config
 current-context: simulator
@@ -137,10 +140,10 @@ mod tests {
     fn only_a_generated_file_is_overwritten() {
         let path =
             std::env::temp_dir().join(format!("simulator-kubeconfig-{}", std::process::id()));
-        write(&path, address()).unwrap();
-        write(&path, address()).unwrap();
+        write_kubeconfig(&path, address()).unwrap();
+        write_kubeconfig(&path, address()).unwrap();
         fs::write(&path, "apiVersion: v1").unwrap();
-        let error = write(&path, address()).unwrap_err();
+        let error = write_kubeconfig(&path, address()).unwrap_err();
         fs::remove_file(&path).unwrap();
         assert!(error.to_string().contains("--kubeconfig"), "{error}");
     }

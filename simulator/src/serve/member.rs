@@ -14,7 +14,7 @@ use tokio::{
 use crate::{
     clock::Clock,
     determinism::Seed,
-    etcd::{Launch, Version, launch},
+    etcd::{LaunchOptions, Version, launch},
     net::{LoopbackNet, Net, Resolve},
     trace::Trace,
 };
@@ -51,7 +51,7 @@ pub async fn run_member(
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, 1);
-    let start = Launch {
+    let start = LaunchOptions {
         argv: flags,
         env,
         files: BTreeMap::new(),

@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::{etcd::StandaloneClusters, hosts::HostsFile};
 pub use self::{
-    etcd::{ClusterSpec, ParseClusterSpecError},
+    etcd::{ParseClusterSpecError, StandaloneEtcdSpec},
     hosts::HostsFileError,
     kubeconfig::KubeconfigError,
     member::{MemberStartError, run_member},
@@ -38,7 +38,7 @@ use crate::{
 const MAX_TRACE_LINES: usize = 10_000;
 
 /// The interval at which new trace lines are printed and the hosts file is updated.
-const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
+const OUTPUT_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
@@ -48,7 +48,7 @@ pub struct ServeOptions {
     pub kubeconfig: PathBuf,
     pub nodes: usize,
     /// The standalone etcd clusters to run outside Kubernetes.
-    pub etcd: Vec<ClusterSpec>,
+    pub etcd: Vec<StandaloneEtcdSpec>,
     pub seed: u64,
     /// Whether to print the trace.
     pub verbose: bool,
@@ -82,14 +82,14 @@ pub enum ServeError {
 /// # Errors
 /// If the cluster cannot start, or its control plane crashes.
 pub async fn serve(options: &ServeOptions, out: &mut (dyn Write + Send)) -> Result<(), ServeError> {
-    serve_with_hosts(options, None, out).await
+    serve_with_hosts_file(options, None, out).await
 }
 
 /// Like [`serve`], but also maintains a hosts file so that outside programs can resolve pods and Services.
 ///
 /// # Errors
 /// If the cluster cannot start, or its control plane crashes.
-pub async fn serve_with_hosts(
+pub async fn serve_with_hosts_file(
     options: &ServeOptions,
     hosts: Option<&Path>,
     out: &mut (dyn Write + Send),
@@ -102,9 +102,9 @@ pub async fn serve_with_hosts(
     let address = listener.address().map_err(listen_failed)?;
 
     let (sim, mut clusters) = start_world(options).await.map_err(ServeError::World)?;
-    sim.world.serve_api_on(Box::new(listener));
+    sim.world.serve_api_on_listener(Box::new(listener));
     let mut hosts = hosts.map(HostsFile::create).transpose()?;
-    kubeconfig::write(&options.kubeconfig, address)?;
+    kubeconfig::write_kubeconfig(&options.kubeconfig, address)?;
     // Keep serving even if the output is closed.
     let _ = print_banner(out, address, options, &clusters);
 
@@ -118,7 +118,7 @@ pub async fn serve_with_hosts(
                 let message = member.exit.last_words.last().cloned().unwrap_or_default();
                 let _ = writeln!(out, "{} exited with code {}: {message}", member.name, member.exit.code);
             }
-            () = tokio::time::sleep(REFRESH_INTERVAL), if options.verbose || hosts.is_some() => {
+            () = tokio::time::sleep(OUTPUT_REFRESH_INTERVAL), if options.verbose || hosts.is_some() => {
                 if options.verbose {
                     next_line = print_trace(out, sim.world.trace(), next_line);
                 }
@@ -128,7 +128,7 @@ pub async fn serve_with_hosts(
             }
         }
     }
-    kubeconfig::remove(&options.kubeconfig);
+    kubeconfig::remove_generated_kubeconfig(&options.kubeconfig);
     let path = options.kubeconfig.display();
     let _ = writeln!(out, "\nStopped the simulated cluster and removed {path}.");
     Ok(())
@@ -138,11 +138,11 @@ async fn start_world(options: &ServeOptions) -> io::Result<(SimWorld, Standalone
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, MAX_TRACE_LINES);
-    let net = Arc::new(LoopbackNet::on_free_range(trace.clone())?);
+    let net = Arc::new(LoopbackNet::with_free_address_range(trace.clone())?);
     let platform = Platform { net, clock, trace };
     let world = WorldOptions { nodes: options.nodes, ..WorldOptions::new(Seed(options.seed)) };
-    let sim = SimWorld::start_on(platform.clone(), world, Vec::new()).await?;
-    let resolver: Arc<dyn Resolve> = Arc::new(sim.world.names().clone());
+    let sim = SimWorld::start_on_platform(platform.clone(), world, Vec::new()).await?;
+    let resolver: Arc<dyn Resolve> = Arc::new(sim.world.resolver().clone());
     let seed = Seed(options.seed).derive("etcd clusters");
     let clusters = StandaloneClusters::start(&platform, &resolver, seed, &options.etcd)?;
     Ok((sim, clusters))
@@ -178,7 +178,7 @@ Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
 }
 
 fn print_trace(out: &mut dyn Write, trace: &Trace, from: u64) -> u64 {
-    let lines = trace.since(from);
+    let lines = trace.lines_since(from);
     for line in &lines {
         let _ = writeln!(out, "{:>10.3} {:24} {}", line.at.as_secs_f64(), line.who, line.what);
     }

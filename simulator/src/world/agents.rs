@@ -17,7 +17,7 @@ use object_store::{
 };
 use operator::{
     Dial,
-    agent::{Agent, AgentContext, KEYS_MOUNT, http_client},
+    agent::{AgentCommand, AgentContext, KEYS_MOUNT, http_client},
     backend::BoxFuture,
     tls::TlsClient,
 };
@@ -26,7 +26,7 @@ use super::{
     calls::CallCounter,
     clients,
     connector::Connector,
-    intercept_layer::Interception,
+    intercept_layer::InterceptorWithKillHook,
     interceptor::Interceptor,
     log_archiver::{self, HttpHandlerSlot, LogArchiverProcess},
     operator::WorldClock,
@@ -60,15 +60,15 @@ pub(super) struct EtcdAndAgentImages {
 
 /// The subset of the operator's command line that agent pods use.
 #[derive(Parser)]
-struct CommandLine {
+struct AgentCommandLine {
     #[command(subcommand)]
-    command: Command,
+    command: OperatorSubcommand,
 }
 
 #[derive(clap::Subcommand)]
-enum Command {
+enum OperatorSubcommand {
     #[command(subcommand)]
-    Agent(Agent),
+    Agent(AgentCommand),
 }
 
 impl Images for EtcdAndAgentImages {
@@ -76,12 +76,12 @@ impl Images for EtcdAndAgentImages {
         if start.program.image != OPERATOR_IMAGE {
             return self.etcd.start(start);
         }
-        let parsed = CommandLine::try_parse_from(&start.program.argv).map_err(|error| {
+        let parsed = AgentCommandLine::try_parse_from(&start.program.argv).map_err(|error| {
             StartFailed { reason: "RunContainerError".to_owned(), message: error.to_string() }
         })?;
-        let Command::Agent(agent) = parsed.command;
+        let OperatorSubcommand::Agent(agent) = parsed.command;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), start.host);
-        let is_log_archiver = matches!(agent, Agent::Follow(_));
+        let is_log_archiver = matches!(agent, AgentCommand::Follow(_));
         let handler = HttpHandlerSlot::default();
         let (stop_sender, stop) = log_archiver::shutdown_channel();
         let (disks, interceptor) = (start.program.disks, self.interceptor.get().cloned());
@@ -139,7 +139,8 @@ impl PodDialer {
         let other = self.interceptor.as_ref().and_then(|interceptor| interceptor.member(host));
         let dial = async |host: &str| {
             let interceptor = self.interceptor.clone();
-            let hook = interceptor.map(|it| Interception { interceptor: it, die: Arc::new(|| {}) });
+            let hook = interceptor
+                .map(|it| InterceptorWithKillHook { interceptor: it, die: Arc::new(|| {}) });
             let (connector, counter) = (self.connector.clone(), CallCounter::default());
             clients::dial_etcd(connector, host, port, &counter, hook, tls.as_ref()).await
         };
@@ -216,7 +217,7 @@ impl ObjectStore for DiskObjectStore {
         payload: PutPayload,
         options: PutOptions,
     ) -> object_store::Result<PutResult> {
-        self.0.files().put_opts(location, payload, options).await
+        self.0.non_etcd_files().put_opts(location, payload, options).await
     }
 
     async fn put_multipart_opts(
@@ -224,7 +225,7 @@ impl ObjectStore for DiskObjectStore {
         location: &Path,
         options: PutMultipartOptions,
     ) -> object_store::Result<Box<dyn MultipartUpload>> {
-        self.0.files().put_multipart_opts(location, options).await
+        self.0.non_etcd_files().put_multipart_opts(location, options).await
     }
 
     async fn get_opts(
@@ -232,7 +233,7 @@ impl ObjectStore for DiskObjectStore {
         location: &Path,
         options: GetOptions,
     ) -> object_store::Result<GetResult> {
-        self.0.files().get_opts(location, options).await
+        self.0.non_etcd_files().get_opts(location, options).await
     }
 
     fn delete_stream(
@@ -247,11 +248,11 @@ impl ObjectStore for DiskObjectStore {
             }
             Ok(location)
         });
-        self.0.files().delete_stream(locations.boxed())
+        self.0.non_etcd_files().delete_stream(locations.boxed())
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
-        let files = self.0.files().list(prefix);
+        let files = self.0.non_etcd_files().list(prefix);
         let dirs = self.0.data_dirs().into_iter().map(|dir| {
             Ok(ObjectMeta {
                 location: Path::from(format!("{dir}{DATABASE_PATH}")),
@@ -270,7 +271,7 @@ impl ObjectStore for DiskObjectStore {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> object_store::Result<ListResult> {
-        self.0.files().list_with_delimiter(prefix).await
+        self.0.non_etcd_files().list_with_delimiter(prefix).await
     }
 
     async fn copy_opts(
@@ -279,6 +280,6 @@ impl ObjectStore for DiskObjectStore {
         to: &Path,
         options: CopyOptions,
     ) -> object_store::Result<()> {
-        self.0.files().copy_opts(from, to, options).await
+        self.0.non_etcd_files().copy_opts(from, to, options).await
     }
 }

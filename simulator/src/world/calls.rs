@@ -36,20 +36,20 @@ pub struct CallCounter(Arc<Mutex<ClientCallCounts>>);
 
 impl CallCounter {
     #[must_use]
-    pub fn calls(&self) -> ClientCallCounts {
+    pub fn counts(&self) -> ClientCallCounts {
         self.0.lock().clone()
     }
 
-    pub(super) fn kubernetes_layer(&self) -> CountLayer {
-        CountLayer { counter: self.clone(), count: count_kubernetes }
+    pub(super) fn kubernetes_counting_layer(&self) -> CallCountingLayer {
+        CallCountingLayer { counter: self.clone(), count: count_kubernetes_call }
     }
 
-    pub(super) fn etcd_layer(&self) -> CountLayer {
-        CountLayer { counter: self.clone(), count: count_etcd }
+    pub(super) fn etcd_counting_layer(&self) -> CallCountingLayer {
+        CallCountingLayer { counter: self.clone(), count: count_etcd_call }
     }
 }
 
-fn count_kubernetes(calls: &mut ClientCallCounts, method: &Method, uri: &Uri) {
+fn count_kubernetes_call(calls: &mut ClientCallCounts, method: &Method, uri: &Uri) {
     calls.accesses.extend(RbacAccess::from_request(method, uri));
     *calls.kubernetes.entry(kubernetes_call_name(method, uri)).or_default() += 1;
 }
@@ -65,7 +65,7 @@ pub(super) fn kubernetes_call_name(method: &Method, uri: &Uri) -> String {
 }
 
 /// Counts a call under its gRPC method, such as `MemberAdd` for `/etcdserverpb.Cluster/MemberAdd`.
-fn count_etcd(calls: &mut ClientCallCounts, _: &Method, uri: &Uri) {
+fn count_etcd_call(calls: &mut ClientCallCounts, _: &Method, uri: &Uri) {
     let method = uri.path().rsplit('/').next().unwrap_or_default();
     *calls.etcd.entry(method.to_owned()).or_default() += 1;
 }
@@ -91,26 +91,26 @@ fn resource_from_path(path: &str) -> String {
 }
 
 #[derive(Clone)]
-pub(super) struct CountLayer {
+pub(super) struct CallCountingLayer {
     counter: CallCounter,
     count: fn(&mut ClientCallCounts, &Method, &Uri),
 }
 
-impl<S> Layer<S> for CountLayer {
-    type Service = CountService<S>;
+impl<S> Layer<S> for CallCountingLayer {
+    type Service = CallCountingService<S>;
 
-    fn layer(&self, inner: S) -> CountService<S> {
-        CountService { inner, layer: self.clone() }
+    fn layer(&self, inner: S) -> CallCountingService<S> {
+        CallCountingService { inner, layer: self.clone() }
     }
 }
 
 #[derive(Clone)]
-pub(super) struct CountService<S> {
+pub(super) struct CallCountingService<S> {
     inner: S,
-    layer: CountLayer,
+    layer: CallCountingLayer,
 }
 
-impl<S, A, B> Service<Request<A>> for CountService<S>
+impl<S, A, B> Service<Request<A>> for CallCountingService<S>
 where
     S: Service<Request<A>, Response = Response<B>>,
     S::Future: Send + 'static,
@@ -129,7 +129,7 @@ where
         let access = RbacAccess::from_request(request.method(), request.uri());
         let record_implied = move |response: &Result<Response<B>, S::Error>| {
             let (Some(access), Ok(response)) = (access, response) else { return };
-            counter.0.lock().accesses.extend(access.implied_by_response(response.status()));
+            counter.0.lock().accesses.extend(access.create_access_for_upsert(response.status()));
         };
         self.inner.call(request).inspect(record_implied).boxed()
     }
@@ -141,7 +141,7 @@ mod tests {
 
     fn count_key(method: Method, uri: &'static str) -> String {
         let mut calls = ClientCallCounts::default();
-        count_kubernetes(&mut calls, &method, &Uri::from_static(uri));
+        count_kubernetes_call(&mut calls, &method, &Uri::from_static(uri));
         calls.kubernetes.into_keys().next().unwrap()
     }
 
@@ -164,7 +164,11 @@ mod tests {
     #[test]
     fn etcd_calls_are_named_by_method() {
         let mut calls = ClientCallCounts::default();
-        count_etcd(&mut calls, &Method::POST, &Uri::from_static("/etcdserverpb.Cluster/MemberAdd"));
+        count_etcd_call(
+            &mut calls,
+            &Method::POST,
+            &Uri::from_static("/etcdserverpb.Cluster/MemberAdd"),
+        );
         assert_eq!(calls.etcd.get("MemberAdd"), Some(&1));
     }
 }

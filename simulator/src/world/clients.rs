@@ -18,7 +18,7 @@ use tower::{BoxError, Service, ServiceBuilder, retry::RetryLayer, util::BoxClone
 use super::{
     calls::CallCounter,
     connector::Connector,
-    intercept_layer::{AnyBody, InterceptLayer, Interception},
+    intercept_layer::{BoxedResponseBody, InterceptLayer, InterceptorWithKillHook},
     interceptor::CallDestination,
 };
 
@@ -45,7 +45,7 @@ pub(super) fn kube_client(params: KubeClientParams<'_>) -> kube::Client {
 /// If the server address is invalid.
 pub(super) fn operator_client(
     params: KubeClientParams<'_>,
-    hook: Option<Interception>,
+    hook: Option<InterceptorWithKillHook>,
     metrics: &Metrics,
 ) -> kube::Client {
     let retries = hook.as_ref().and_then(|hook| hook.interceptor.asks_again());
@@ -57,11 +57,11 @@ pub(super) fn operator_client(
 /// setting. Each retry is counted and intercepted as a separate call.
 fn http_service(
     params: KubeClientParams<'_>,
-    hook: Option<Interception>,
+    hook: Option<InterceptorWithKillHook>,
     retries: Option<bool>,
 ) -> impl Service<
     Request<kube::client::Body>,
-    Response = Response<AnyBody>,
+    Response = Response<BoxedResponseBody>,
     Error = BoxError,
     Future: Send + 'static,
 > + Send
@@ -78,7 +78,7 @@ fn http_service(
     ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(retries.then(|| RetryLayer::new(RetryPolicy::server_retry())))
-        .layer(params.counter.kubernetes_layer())
+        .layer(params.counter.kubernetes_counting_layer())
         .layer(InterceptLayer { hook, to: CallDestination::Kubernetes })
         .map_request(move |mut request: Request<kube::client::Body>| {
             request.headers_mut().insert(USER_AGENT, agent.clone());
@@ -97,7 +97,7 @@ pub(super) async fn dial_etcd(
     host: &str,
     port: u16,
     counter: &CallCounter,
-    hook: Option<Interception>,
+    hook: Option<InterceptorWithKillHook>,
     tls: Option<&TlsClient>,
 ) -> Result<Client, Error> {
     let connector = connector.with_timeout(CONNECT_TIMEOUT).with_tls(tls.cloned());
@@ -110,11 +110,11 @@ pub(super) async fn dial_etcd(
 pub(super) async fn build_etcd_client(
     channel: tonic::transport::Channel,
     counter: &CallCounter,
-    hook: Option<Interception>,
+    hook: Option<InterceptorWithKillHook>,
 ) -> Result<Client, Error> {
     let counted = ServiceBuilder::new()
-        .layer(counter.etcd_layer())
-        .map_response(|response: Response<AnyBody>| response.map(tonic::body::Body::new))
+        .layer(counter.etcd_counting_layer())
+        .map_response(|response: Response<BoxedResponseBody>| response.map(tonic::body::Body::new))
         .layer(InterceptLayer { hook, to: CallDestination::Etcd })
         .map_err(BoxError::from)
         .service(channel);

@@ -21,10 +21,10 @@ use tokio::{
 use tower::{BoxError, ServiceBuilder, ServiceExt};
 
 use super::{
-    API_PORT, CallDestination, ClientTap, Connector,
-    intercept_layer::{AnyBody, InterceptLayer},
+    API_PORT, CallDestination, ClientInstrumentation, Connector,
+    intercept_layer::{BoxedResponseBody, InterceptLayer},
 };
-use crate::{kubernetes::api::json_of_protobuf, net::Stream};
+use crate::{kubernetes::api::protobuf_to_json, net::Stream};
 
 /// The streaming etcd methods that are not intercepted, because interception waits for the complete response.
 const STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
@@ -39,12 +39,12 @@ pub struct Gateway {
     /// Opens connections from the program's simulated host.
     pub connector: Connector,
     /// Counts and intercepts the program's calls, if set.
-    pub tap: Option<ClientTap>,
+    pub tap: Option<ClientInstrumentation>,
 }
 
 impl Gateway {
     /// The proxied ports: the API server's, and etcd's client, peer and metrics ports.
-    pub const PORTS: [u16; 4] = [API_PORT, 2379, 2380, 2381];
+    pub const PROXIED_PORTS: [u16; 4] = [API_PORT, 2379, 2380, 2381];
 
     /// Proxies a connection to the address that the program dialed, until either side closes it.
     ///
@@ -71,17 +71,17 @@ async fn proxy_kubernetes(
     caller: TcpStream,
     connector: Connector,
     to: SocketAddr,
-    tap: &ClientTap,
+    tap: &ClientInstrumentation,
 ) -> Result<(), BoxError> {
     let upstream = ServiceBuilder::new()
-        .layer(tap.counter.kubernetes_layer())
+        .layer(tap.counter.kubernetes_counting_layer())
         .layer(InterceptLayer { hook: Some(tap.hook.clone()), to: CallDestination::Kubernetes })
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector))
         .boxed_clone();
     let service = service_fn(move |request| {
         let upstream = upstream.clone();
         async move {
-            let request = convert_to_json(request, to).await?;
+            let request = protobuf_body_to_json(request, to).await?;
             upstream.oneshot(request).await.map_err(std::io::Error::other)
         }
     });
@@ -89,14 +89,14 @@ async fn proxy_kubernetes(
 }
 
 /// Converts a protobuf request body to JSON. Go clients send protobuf where they can, but interceptors read JSON.
-async fn convert_to_json(
+async fn protobuf_body_to_json(
     request: Request<Incoming>,
     to: SocketAddr,
 ) -> std::io::Result<Request<kube::client::Body>> {
     let (mut head, body) = request.into_parts();
     head.uri = format!("http://{to}{}", head.uri).parse().map_err(std::io::Error::other)?;
     let mut body = body.collect().await.map_err(std::io::Error::other)?.to_bytes();
-    if let Some(object) = json_of_protobuf(&body) {
+    if let Some(object) = protobuf_to_json(&body) {
         head.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         head.headers.remove(header::CONTENT_LENGTH);
         body = Bytes::from(object.to_string());
@@ -104,7 +104,11 @@ async fn convert_to_json(
     Ok(Request::from_parts(head, body.into()))
 }
 
-async fn proxy_grpc(caller: TcpStream, target: Stream, tap: &ClientTap) -> Result<(), BoxError> {
+async fn proxy_grpc(
+    caller: TcpStream,
+    target: Stream,
+    tap: &ClientInstrumentation,
+) -> Result<(), BoxError> {
     // A Go client considers a member ready once it receives data from it, and skips a silent one. So wait for the
     // member's first byte before serving.
     let (mut from_member, to_member) = tokio::io::split(target);
@@ -130,7 +134,7 @@ async fn proxy_grpc(caller: TcpStream, target: Stream, tap: &ClientTap) -> Resul
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
             .map_result(adapt_for_grpc_go)
-            .layer(tap.counter.etcd_layer())
+            .layer(tap.counter.etcd_counting_layer())
             .layer(InterceptLayer {
                 hook: (!is_streaming).then(|| tap.hook.clone()),
                 to: CallDestination::Etcd,
@@ -154,7 +158,7 @@ async fn proxy_grpc(caller: TcpStream, target: Stream, tap: &ClientTap) -> Resul
 /// Converts a proxied gRPC result into a form that Go's gRPC client handles. A connection error becomes the retryable
 /// status `UNAVAILABLE`. An error response loses its body, which the client would treat as a broken stream.
 fn adapt_for_grpc_go(
-    result: Result<Response<AnyBody>, BoxError>,
+    result: Result<Response<BoxedResponseBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {
     Ok(match result {
         Err(error) => tonic::Status::unavailable(error.to_string()).into_http(),

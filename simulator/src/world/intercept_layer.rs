@@ -21,7 +21,7 @@ pub(super) type KillCallback = Arc<dyn Fn() + Send + Sync>;
 
 /// An [`Interceptor`] for a process's API calls, and the callback that kills the process if the interceptor says so.
 #[derive(Clone)]
-pub(super) struct Interception {
+pub(super) struct InterceptorWithKillHook {
     pub(super) interceptor: Arc<dyn Interceptor>,
     pub(super) die: KillCallback,
 }
@@ -29,7 +29,7 @@ pub(super) struct Interception {
 /// A tower layer that applies an interceptor to a client. Does nothing if `hook` is `None`.
 #[derive(Clone)]
 pub(super) struct InterceptLayer {
-    pub(super) hook: Option<Interception>,
+    pub(super) hook: Option<InterceptorWithKillHook>,
     pub(super) to: CallDestination,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct InterceptService<S> {
 }
 
 /// A boxed response body for both the Kubernetes and the etcd client.
-pub(super) type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
+pub(super) type BoxedResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 
 pub(super) trait BodyFromBytes {
     fn from_bytes(bytes: Bytes) -> Self;
@@ -76,9 +76,10 @@ where
     R: Body<Data = Bytes> + Send + 'static,
     R::Error: Into<BoxError>,
 {
-    type Response = Response<AnyBody>;
+    type Response = Response<BoxedResponseBody>;
     type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<AnyBody>, BoxError>> + Send>>;
+    type Future =
+        Pin<Box<dyn Future<Output = Result<Response<BoxedResponseBody>, BoxError>> + Send>>;
 
     fn poll_ready(&mut self, context: &mut std::task::Context<'_>) -> Poll<Result<(), BoxError>> {
         self.inner.poll_ready(context).map_err(Into::into)
@@ -91,17 +92,17 @@ where
         let InterceptLayer { hook, to } = self.layer.clone();
         Box::pin(async move {
             match hook {
-                None => call_directly(inner, request).await,
+                None => call_without_interceptor(inner, request).await,
                 Some(hook) => call_intercepted(inner, request, hook, to).await,
             }
         })
     }
 }
 
-async fn call_directly<S, B, R>(
+async fn call_without_interceptor<S, B, R>(
     mut inner: S,
     request: Request<B>,
-) -> Result<Response<AnyBody>, BoxError>
+) -> Result<Response<BoxedResponseBody>, BoxError>
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Error: Into<BoxError>,
@@ -115,9 +116,9 @@ where
 async fn call_intercepted<S, B, R>(
     inner: S,
     mut request: Request<B>,
-    hook: Interception,
+    hook: InterceptorWithKillHook,
     to: CallDestination,
-) -> Result<Response<AnyBody>, BoxError>
+) -> Result<Response<BoxedResponseBody>, BoxError>
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Error: Into<BoxError>,
@@ -141,7 +142,7 @@ where
     if call.has_replaceable_body() {
         request = rewrite_request(request, &hook, &call).await?;
     }
-    let response = call_directly(inner, request).await?;
+    let response = call_without_interceptor(inner, request).await?;
     match decision {
         // The interceptor still sees the response, so it knows whether the call succeeded.
         InterceptDecision::LoseAnswer => {
@@ -164,7 +165,7 @@ where
 async fn fake_success<B>(
     to: CallDestination,
     request: Request<B>,
-) -> Result<Response<AnyBody>, BoxError>
+) -> Result<Response<BoxedResponseBody>, BoxError>
 where
     B: Body<Data = Bytes>,
     B::Error: Into<BoxError>,
@@ -200,7 +201,7 @@ fn with_authority(uri: &Uri, authority: &str) -> Result<Uri, BoxError> {
 
 async fn rewrite_request<B>(
     request: Request<B>,
-    hook: &Interception,
+    hook: &InterceptorWithKillHook,
     call: &OutgoingCall,
 ) -> Result<Request<B>, BoxError>
 where
@@ -217,10 +218,10 @@ where
 }
 
 async fn rewrite_response(
-    response: Response<AnyBody>,
-    hook: &Interception,
+    response: Response<BoxedResponseBody>,
+    hook: &InterceptorWithKillHook,
     call: &OutgoingCall,
-) -> Result<Response<AnyBody>, BoxError> {
+) -> Result<Response<BoxedResponseBody>, BoxError> {
     let (mut head, body) = response.into_parts();
     let collected = body.collect().await?;
     let trailers = collected.trailers().cloned();
@@ -237,9 +238,9 @@ async fn rewrite_response(
 
 /// Stalls a watch while `stall` is true, then ends it with a 410 "too old resource version" error.
 fn stall_watch(
-    response: Response<AnyBody>,
+    response: Response<BoxedResponseBody>,
     stall: Option<watch::Receiver<bool>>,
-) -> Response<AnyBody> {
+) -> Response<BoxedResponseBody> {
     let Some(stall) = stall else { return response };
     response.map(|body| {
         let state = (BodyStream::new(body), stall, false);
@@ -272,9 +273,9 @@ fn stall_watch(
 
 /// Applies `rewriter` to every line of a watch response.
 fn rewrite_watch(
-    response: Response<AnyBody>,
+    response: Response<BoxedResponseBody>,
     rewriter: Option<WatchRewriter>,
-) -> Response<AnyBody> {
+) -> Response<BoxedResponseBody> {
     let Some(rewriter) = rewriter else { return response };
     response.map(|body| {
         let state = (BodyStream::new(body), Vec::new(), rewriter);
@@ -316,7 +317,7 @@ fn watch_expired_event() -> Bytes {
     format!("{line}\n").into()
 }
 
-fn error_response(to: CallDestination, error: &InjectedError) -> Response<AnyBody> {
+fn error_response(to: CallDestination, error: &InjectedError) -> Response<BoxedResponseBody> {
     let InjectedError { code, reason, message } = error;
     let (builder, body) = match to {
         CallDestination::Kubernetes => {

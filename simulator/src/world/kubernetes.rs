@@ -20,7 +20,7 @@ use crate::{
         control_plane::ControlPlane,
         controllers::cert_manager::{self, PemKeyPair},
         dns::ClusterDns,
-        kubelet::Power,
+        kubelet::NodePowerState,
         proxy::{Proxy, Route},
         runtime::ContainerRuntime,
     },
@@ -42,7 +42,7 @@ pub(super) fn sign_certificate(
 
 /// Creates the resolver for the control plane's DNS records and Services.
 pub(super) fn cluster_resolver(plane: &ControlPlane, clock: Clock) -> WorldResolver {
-    let dns = ClusterDns::new(plane.zone(), clock);
+    let dns = ClusterDns::new(plane.dns_zone(), clock);
     WorldResolver::new(Arc::new(dns), Arc::new(KubeProxy { proxy: plane.proxy(), clock }))
 }
 
@@ -71,7 +71,7 @@ impl ServiceRouter for KubeProxy {
 
 impl World {
     #[must_use]
-    pub fn api_host(&self) -> HostId {
+    pub fn api_server_host(&self) -> HostId {
         self.inner.api_host
     }
 
@@ -82,15 +82,15 @@ impl World {
     /// If the API server is already running.
     pub async fn start_api_server(&self) -> io::Result<()> {
         let listener = self.net().bind(self.inner.api_host, API_PORT).await?;
-        self.serve_api_on(listener);
+        self.serve_api_on_listener(listener);
         Ok(())
     }
 
-    pub fn serve_api_on(&self, listener: Box<dyn Listener>) {
-        self.serve_api_at(self.inner.api_host, listener, Arc::clone(&self.inner.api));
+    pub fn serve_api_on_listener(&self, listener: Box<dyn Listener>) {
+        self.spawn_api_server_on_host(self.inner.api_host, listener, Arc::clone(&self.inner.api));
     }
 
-    pub(super) fn serve_api_at(
+    pub(super) fn spawn_api_server_on_host(
         &self,
         host: HostId,
         listener: Box<dyn Listener>,
@@ -107,9 +107,9 @@ impl World {
     /// If the network has no free address.
     pub async fn start_stale_api_server(&self) -> io::Result<(HostId, String)> {
         let host = self.net().add_host("kube-apiserver-stale")?;
-        let stale = self.with_api(|api| api.snapshot());
+        let stale = self.with_api_server_state(|api| api.snapshot());
         let listener = self.net().bind(host, API_PORT).await?;
-        self.serve_api_at(host, listener, Arc::new(Mutex::new(stale)));
+        self.spawn_api_server_on_host(host, listener, Arc::new(Mutex::new(stale)));
         let server = SocketAddr::new(self.net().ip(host), API_PORT).to_string();
         Ok((host, server))
     }
@@ -122,7 +122,7 @@ impl World {
     }
 
     /// Runs `action` directly on the API server's state, bypassing the network.
-    pub fn with_api<T>(&self, action: impl FnOnce(&mut ApiServer) -> T) -> T {
+    pub fn with_api_server_state<T>(&self, action: impl FnOnce(&mut ApiServer) -> T) -> T {
         action(&mut self.inner.api.lock())
     }
 
@@ -130,13 +130,13 @@ impl World {
     ///
     /// # Errors
     /// If they are already installed.
-    pub fn install_crd(&self) -> Result<(), ApiError> {
+    pub fn install_crds(&self) -> Result<(), ApiError> {
         /// The operator's CRDs, generated once per process because generating them is slow.
-        static CRDS: LazyLock<Vec<Value>> =
+        static OPERATOR_CRDS: LazyLock<Vec<Value>> =
             LazyLock::new(|| run_with_fixed_entropy(load_operator_crds));
         let now = self.clock().now();
-        let mut crds = CRDS.iter().cloned();
-        self.with_api(|api| crds.try_for_each(|crd| api.install_crd(now, crd)))
+        let mut crds = OPERATOR_CRDS.iter().cloned();
+        self.with_api_server_state(|api| crds.try_for_each(|crd| api.install_crd(now, crd)))
     }
 
     /// Installs cert-manager's CRDs, unless they already exist.
@@ -145,18 +145,20 @@ impl World {
     /// If the API server rejects the CRDs.
     pub fn install_cert_manager(&self) -> Result<(), ApiError> {
         let now = self.clock().now();
-        self.with_api(|api| {
+        self.with_api_server_state(|api| {
             if api.resource_of_kind("cert-manager.io/v1", "Certificate").is_some() {
                 return Ok(());
             }
-            cert_manager::crds().into_iter().try_for_each(|crd| api.install_crd(now, crd))
+            cert_manager::cert_manager_crds()
+                .into_iter()
+                .try_for_each(|crd| api.install_crd(now, crd))
         })
     }
 
-    /// Powers a node on or off, or injects a fault into its kubelet while the containers keep running. See [`Power`].
-    pub fn set_power(&self, node: &str, power: Power) {
+    /// Powers a node on or off, or injects a fault into its kubelet while the containers keep running. See [`NodePowerState`].
+    pub fn set_node_power(&self, node: &str, power: NodePowerState) {
         self.with_control_plane(|plane, api, runtime, now| {
-            plane.set_power(api, runtime, now, node, power);
+            plane.set_node_power_state(api, runtime, now, node, power);
         });
     }
 
@@ -190,7 +192,7 @@ impl World {
 /// global tables now. Otherwise that one-time work would happen inside the process's first simulation.
 fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
-    let mut server = ApiServer::starting_at(0, Timestamp::UNIX_EPOCH);
+    let mut server = ApiServer::new_at_time(0, Timestamp::UNIX_EPOCH);
     let now = Timestamp::UNIX_EPOCH;
     for crd in &crds {
         // The real installation reports any error.

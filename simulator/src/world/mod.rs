@@ -43,7 +43,7 @@ pub use self::{
     gateway::Gateway,
     operator::{Operator, OperatorExit, operator_options},
     simulated::SimWorld,
-    tap::ClientTap,
+    tap::ClientInstrumentation,
 };
 pub use crate::compat::world::*;
 use crate::{
@@ -67,7 +67,7 @@ pub use rbac_access::RbacAccess;
 pub use resolver::{ServiceRouter, WorldResolver};
 
 /// The DNS name of the API server.
-pub const API_SERVER: &str = "kubernetes.default.svc";
+pub const API_SERVER_DNS_NAME: &str = "kubernetes.default.svc";
 pub const API_PORT: u16 = 6443;
 
 #[derive(Clone, Debug)]
@@ -121,10 +121,10 @@ pub struct RuntimeContext {
 /// dropped.
 #[derive(Clone)]
 pub struct World {
-    inner: Arc<Shared>,
+    inner: Arc<WorldState>,
 }
 
-struct Shared {
+struct WorldState {
     platform: Platform,
     names: WorldResolver,
     api: Arc<Mutex<ApiServer>>,
@@ -139,7 +139,7 @@ struct Shared {
     driven: watch::Receiver<()>,
 }
 
-impl Drop for Shared {
+impl Drop for WorldState {
     fn drop(&mut self) {
         self.driver.abort();
     }
@@ -155,7 +155,7 @@ impl World {
         platform: Platform,
         runtime: impl FnOnce(RuntimeContext) -> R,
     ) -> io::Result<Self> {
-        let plane = ControlPlane::new(control_plane::Options {
+        let plane = ControlPlane::new(control_plane::ControlPlaneOptions {
             seed: options.seed.derive("control plane").0,
             nodes: options.nodes,
             timings: options.timings,
@@ -174,22 +174,35 @@ impl World {
         };
         let runtime: control_plane::SharedRuntime = Arc::new(Mutex::new(runtime(context)));
         let plane = Arc::new(Mutex::new(plane));
-        let mut api = ApiServer::starting_at(options.seed.derive("api").0, platform.clock.now());
-        api.set_log_source(control_plane::log_source(Arc::clone(&plane), Arc::clone(&runtime)));
+        let mut api = ApiServer::new_at_time(options.seed.derive("api").0, platform.clock.now());
+        api.set_log_source(control_plane::container_log_callback(
+            Arc::clone(&plane),
+            Arc::clone(&runtime),
+        ));
         let api = Arc::new(Mutex::new(api));
         let api_host = platform.net.add_host("kube-apiserver")?;
-        names.add_static_entry(API_SERVER, platform.net.ip(api_host));
+        names.add_static_entry(API_SERVER_DNS_NAME, platform.net.ip(api_host));
         let (frozen, standstill) = watch::channel(false);
         let (driver, driven) = spawn_with_exit_signal(control_plane::run_control_plane(
             Arc::clone(&api),
             Arc::clone(&plane),
             Arc::clone(&runtime),
-            control_plane::DriverSignals { wake: Arc::clone(&wake), standstill },
+            control_plane::ControlPlaneTaskSignals { wake: Arc::clone(&wake), standstill },
             platform.clock,
             platform.trace.clone(),
         ));
-        let inner =
-            Shared { platform, names, api, api_host, plane, runtime, wake, driver, frozen, driven };
+        let inner = WorldState {
+            platform,
+            names,
+            api,
+            api_host,
+            plane,
+            runtime,
+            wake,
+            driver,
+            frozen,
+            driven,
+        };
         let world = Self { inner: Arc::new(inner) };
         world.start_api_server().await?;
         Ok(world)
@@ -220,7 +233,7 @@ impl World {
     /// Returns all cluster DNS records. A Service's name maps to its pods' addresses, because programs outside the
     /// simulation cannot reach a cluster IP.
     pub(crate) fn dns_records(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
-        let zone = self.inner.plane.lock().zone();
+        let zone = self.inner.plane.lock().dns_zone();
         zone.lock().addresses_by_name(self.clock().now())
     }
 
@@ -233,13 +246,13 @@ impl World {
         let host = net.add_host(host)?;
         let listener = net.bind(host, port).await?;
         net.spawn(host, Box::pin(s3.serve(listener)));
-        self.names().add_static_entry(dns_name, net.ip(host));
+        self.resolver().add_static_entry(dns_name, net.ip(host));
         Ok(())
     }
 
     /// Returns the name resolver shared by all hosts.
     #[must_use]
-    pub fn names(&self) -> &WorldResolver {
+    pub fn resolver(&self) -> &WorldResolver {
         &self.inner.names
     }
 
@@ -256,7 +269,7 @@ impl World {
         agent: &'static str,
         counter: &CallCounter,
     ) -> kube::Client {
-        let server = format!("{API_SERVER}:{API_PORT}");
+        let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
         clients::kube_client(self.client_params(from, &server, agent, counter))
     }
 
@@ -265,14 +278,14 @@ impl World {
     ///
     /// # Errors
     /// If the API port on `host` is in use.
-    pub async fn private_kube_client(
+    pub async fn client_with_own_api_server(
         &self,
         host: HostId,
         agent: &'static str,
         counter: &CallCounter,
     ) -> io::Result<kube::Client> {
         let listener = self.net().bind(host, API_PORT).await?;
-        self.serve_api_at(host, listener, Arc::clone(&self.inner.api));
+        self.spawn_api_server_on_host(host, listener, Arc::clone(&self.inner.api));
         let server = SocketAddr::new(self.net().ip(host), API_PORT).to_string();
         Ok(clients::kube_client(self.client_params(host, &server, agent, counter)))
     }

@@ -14,12 +14,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{
-    API_PORT, API_SERVER, OPERATOR_IMAGE, World, calls::CallCounter, clients,
-    intercept_layer::Interception, interceptor::Interceptor,
+    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter, clients,
+    intercept_layer::InterceptorWithKillHook, interceptor::Interceptor,
 };
 use crate::{
     clock::Clock,
-    net::{Death, HostId},
+    net::{HostId, KillMode},
 };
 
 /// The way in which the operator's process ended.
@@ -54,14 +54,14 @@ impl World {
     /// # Errors
     /// If the network has no free address.
     pub fn start_operator(&self, options: Options) -> std::io::Result<Operator> {
-        self.start_operator_on(options, None)
+        self.start_intercepted_operator(options, None)
     }
 
     /// Starts an operator whose calls pass through the given interceptor, also after restarts.
     ///
     /// # Errors
     /// If the network has no free address.
-    pub fn start_operator_on(
+    pub fn start_intercepted_operator(
         &self,
         options: Options,
         interceptor: Option<Arc<dyn Interceptor>>,
@@ -96,7 +96,7 @@ impl Operator {
     fn spawn_process(&self, options: Options) {
         let (world, host, counter) = (self.world.clone(), self.host, self.counter.clone());
         let (mut stopped, ended) = (self.stop.subscribe(), Arc::clone(&self.ended));
-        let hook = self.interception();
+        let hook = self.interceptor_with_kill_hook();
         let process = async move {
             let backend = build_backend(&world, host, counter, hook, &options.metrics);
             let shutdown = async move {
@@ -128,23 +128,23 @@ impl Operator {
 
     /// Creates extra Kubernetes and etcd clients whose calls are counted and intercepted as if the operator made them.
     #[must_use]
-    pub fn backend(&self) -> Backend {
+    pub fn create_api_clients(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());
-        build_backend(&self.world, self.host, counter, self.interception(), &metrics)
+        build_backend(&self.world, self.host, counter, self.interceptor_with_kill_hook(), &metrics)
     }
 
-    fn interception(&self) -> Option<Interception> {
+    fn interceptor_with_kill_hook(&self) -> Option<InterceptorWithKillHook> {
         let interceptor = Arc::clone(self.interceptor.as_ref()?);
         // Use a weak reference: a full handle would form a cycle through the operator's own task.
         let (world, host) = (Arc::downgrade(&self.world.inner), self.host);
         let (ended, killed) = (Arc::clone(&self.ended), Arc::clone(&self.killed));
         let die = Arc::new(move || {
             let Some(inner) = world.upgrade() else { return };
-            inner.platform.net.kill(host, Death::Process);
+            inner.platform.net.kill(host, KillMode::Process);
             *ended.lock() = Some(OperatorExit::Killed);
             killed.notify_one();
         });
-        Some(Interception { interceptor, die })
+        Some(InterceptorWithKillHook { interceptor, die })
     }
 
     pub async fn wait_until_killed(&self) {
@@ -158,13 +158,13 @@ impl Operator {
 
     /// Returns the counter of the operator's Kubernetes and etcd calls, which spans restarts.
     #[must_use]
-    pub fn counter(&self) -> &CallCounter {
+    pub fn call_counter(&self) -> &CallCounter {
         &self.counter
     }
 
     /// Returns how the operator exited, or `None` if it is still running.
     #[must_use]
-    pub fn ended(&self) -> Option<OperatorExit> {
+    pub fn exit_status(&self) -> Option<OperatorExit> {
         self.ended.lock().clone()
     }
 
@@ -174,7 +174,7 @@ impl Operator {
     }
 
     /// Kills the operator, as SIGKILL or the loss of its node would.
-    pub fn kill(&self, death: Death) {
+    pub fn kill(&self, death: KillMode) {
         self.world.net().kill(self.host, death);
         *self.ended.lock() = Some(OperatorExit::Killed);
         self.killed.notify_one();
@@ -182,7 +182,7 @@ impl Operator {
 
     /// Kills the operator if it is running, and starts it again.
     pub fn restart(&self, options: Options) {
-        self.kill(Death::Process);
+        self.kill(KillMode::Process);
         *self.ended.lock() = None;
         self.stop.send_replace(false);
         self.spawn_process(options);
@@ -193,10 +193,10 @@ fn build_backend(
     world: &World,
     host: HostId,
     counter: CallCounter,
-    hook: Option<Interception>,
+    hook: Option<InterceptorWithKillHook>,
     metrics: &Metrics,
 ) -> Backend {
-    let server = format!("{API_SERVER}:{API_PORT}");
+    let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
     let params = world.client_params(host, &server, "operator", &counter);
     Backend {
         kube: clients::operator_client(params, hook.clone(), metrics),
@@ -209,7 +209,7 @@ struct WorldDialer {
     world: World,
     host: HostId,
     counter: CallCounter,
-    hook: Option<Interception>,
+    hook: Option<InterceptorWithKillHook>,
 }
 
 impl Dial for WorldDialer {

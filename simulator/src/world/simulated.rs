@@ -47,14 +47,14 @@ impl SimWorld {
     ) -> io::Result<Self> {
         let net: Arc<dyn Net> = Arc::new(simulation.net.clone());
         let platform = Platform { net, clock: simulation.clock, trace: simulation.trace.clone() };
-        Self::start_on(platform, options, versions).await
+        Self::start_on_platform(platform, options, versions).await
     }
 
     /// Starts a world on the given network and clock.
     ///
     /// # Errors
     /// If the network has too few addresses.
-    pub async fn start_on(
+    pub async fn start_on_platform(
         platform: Platform,
         options: WorldOptions,
         versions: Vec<Version>,

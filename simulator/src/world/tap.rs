@@ -10,25 +10,25 @@ use tower::{ServiceBuilder, service_fn};
 use super::{
     calls::CallCounter,
     clients::build_etcd_client,
-    intercept_layer::{InterceptLayer, Interception},
+    intercept_layer::{InterceptLayer, InterceptorWithKillHook},
     interceptor::{CallDestination, Interceptor},
 };
 
 /// Counts and intercepts the Kubernetes and etcd calls of one process.
 #[derive(Clone)]
-pub struct ClientTap {
+pub struct ClientInstrumentation {
     pub(super) counter: CallCounter,
-    pub(super) hook: Interception,
+    pub(super) hook: InterceptorWithKillHook,
 }
 
-impl ClientTap {
+impl ClientInstrumentation {
     /// Creates a wrapper for one process's clients. `die` must kill that process; it runs when `interceptor` says so.
     pub fn new(
         counter: CallCounter,
         interceptor: Arc<dyn Interceptor>,
         die: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        Self { counter, hook: Interception { interceptor, die: Arc::new(die) } }
+        Self { counter, hook: InterceptorWithKillHook { interceptor, die: Arc::new(die) } }
     }
 
     /// Wraps `client` so that its requests are counted and intercepted.
@@ -40,7 +40,7 @@ impl ClientTap {
             async move { client.send(request).await }
         });
         let tapped = ServiceBuilder::new()
-            .layer(self.counter.kubernetes_layer())
+            .layer(self.counter.kubernetes_counting_layer())
             .layer(InterceptLayer {
                 hook: Some(self.hook.clone()),
                 to: CallDestination::Kubernetes,

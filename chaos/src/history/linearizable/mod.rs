@@ -92,32 +92,43 @@ mod tests {
     };
 
     fn count_violations(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> usize {
-        check(&history(puts, reads)).len()
+        check(&history_from_puts_and_reads(puts, reads)).len()
     }
 
     #[test]
     fn sequential_operations_are_linearizable() {
-        let puts = vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 30), Some(3))];
+        let puts = vec![
+            recorded_put("a", "1", (0, 10), Some(2)),
+            recorded_put("a", "2", (20, 30), Some(3)),
+        ];
         let reads = vec![
-            read("a", (12, 15), 2, Some(("1", 2))),
-            read("a", (40, 45), 3, Some(("2", 3))),
-            read("b", (40, 45), 3, None),
+            recorded_read("a", (12, 15), 2, Some(("1", 2))),
+            recorded_read("a", (40, 45), 3, Some(("2", 3))),
+            recorded_read("b", (40, 45), 3, None),
         ];
         assert_eq!(count_violations(puts, reads), 0);
     }
 
     #[test]
     fn stale_read_is_a_violation() {
-        let puts = vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 30), Some(3))];
-        let stale = vec![read("a", (40, 45), 3, Some(("1", 2)))];
+        let puts = vec![
+            recorded_put("a", "1", (0, 10), Some(2)),
+            recorded_put("a", "2", (20, 30), Some(3)),
+        ];
+        let stale = vec![recorded_read("a", (40, 45), 3, Some(("1", 2)))];
         assert_eq!(count_violations(puts, stale), 1);
     }
 
     #[test]
     fn reads_during_a_write_never_go_from_new_to_old_value() {
-        let puts = || vec![put("a", "1", (0, 10), Some(2)), put("a", "2", (20, 100), Some(3))];
-        let old = read("a", (40, 45), 2, Some(("1", 2)));
-        let new = |times| read("a", times, 3, Some(("2", 3)));
+        let puts = || {
+            vec![
+                recorded_put("a", "1", (0, 10), Some(2)),
+                recorded_put("a", "2", (20, 100), Some(3)),
+            ]
+        };
+        let old = recorded_read("a", (40, 45), 2, Some(("1", 2)));
+        let new = |times| recorded_read("a", times, 3, Some(("2", 3)));
         assert_eq!(count_violations(puts(), vec![old.clone(), new((50, 55))]), 0);
         assert_eq!(count_violations(puts(), vec![new((30, 35)), old]), 1);
     }
@@ -126,12 +137,12 @@ mod tests {
     fn write_with_unknown_outcome_takes_effect_at_most_once() {
         let puts = || {
             vec![
-                put("a", "1", (0, 10), Some(2)),
-                put("a", "2", (20, 30), None),
-                put("a", "3", (300, 310), Some(4)),
+                recorded_put("a", "1", (0, 10), Some(2)),
+                recorded_put("a", "2", (20, 30), None),
+                recorded_put("a", "3", (300, 310), Some(4)),
             ]
         };
-        let saw = |value, times| read("a", times, 9, Some((value, 2)));
+        let saw = |value, times| recorded_read("a", times, 9, Some((value, 2)));
         let late = vec![saw("1", (100, 105)), saw("2", (200, 205)), saw("3", (400, 405))];
         assert_eq!(count_violations(puts(), late), 0);
         assert_eq!(count_violations(puts(), vec![saw("3", (400, 405))]), 0);
@@ -141,24 +152,27 @@ mod tests {
 
     #[test]
     fn an_acknowledged_write_that_vanishes_is_a_violation() {
-        let puts = vec![put("a", "1", (0, 10), Some(2))];
-        assert_eq!(count_violations(puts, vec![read("a", (20, 25), 2, None)]), 1);
+        let puts = vec![recorded_put("a", "1", (0, 10), Some(2))];
+        assert_eq!(count_violations(puts, vec![recorded_read("a", (20, 25), 2, None)]), 1);
     }
 
     #[test]
     fn reading_an_unwritten_value_is_a_violation() {
-        assert_eq!(count_violations(vec![], vec![read("a", (20, 25), 2, Some(("x", 2)))]), 1);
+        assert_eq!(
+            count_violations(vec![], vec![recorded_read("a", (20, 25), 2, Some(("x", 2)))]),
+            1
+        );
     }
 
     #[test]
     fn a_stale_read_is_found_after_a_long_outage() {
         let unknown =
-            (1..5_000).map(|it| put("a", &format!("u{it}"), (it * 10, it * 10 + 9), None));
-        let mut puts = vec![put("a", "1", (0, 5), Some(2))];
-        puts.extend(unknown.chain([put("a", "2", (60_000, 60_005), Some(9))]));
+            (1..5_000).map(|it| recorded_put("a", &format!("u{it}"), (it * 10, it * 10 + 9), None));
+        let mut puts = vec![recorded_put("a", "1", (0, 5), Some(2))];
+        puts.extend(unknown.chain([recorded_put("a", "2", (60_000, 60_005), Some(9))]));
         let verify = |value| {
-            let reads = vec![read("a", (60_010, 60_015), 9, Some((value, 2)))];
-            let operations = history(puts.clone(), reads).operations();
+            let reads = vec![recorded_read("a", (60_010, 60_015), 9, Some((value, 2)))];
+            let operations = history_from_puts_and_reads(puts.clone(), reads).operations();
             verify(&operations, SearchBudget { steps_per_operation: 1 })
         };
         assert_eq!(verify("2"), CheckResults::default());
@@ -170,8 +184,10 @@ mod tests {
     #[test]
     fn an_exhausted_budget_is_not_a_pass() {
         // Every subset of the concurrent writes has to be tried before the read is refuted.
-        let puts = (0..24).map(|it| put("a", &it.to_string(), (0, 10), Some(2 + it))).collect();
-        let history = history(puts, vec![read("a", (20, 25), 30, None)]);
+        let puts =
+            (0..24).map(|it| recorded_put("a", &it.to_string(), (0, 10), Some(2 + it))).collect();
+        let history =
+            history_from_puts_and_reads(puts, vec![recorded_read("a", (20, 25), 30, None)]);
         let findings = verify(&history.operations(), SearchBudget { steps_per_operation: 1 });
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
         let reported = findings.into_violations();

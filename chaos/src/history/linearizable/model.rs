@@ -21,21 +21,21 @@ impl<'a> KeyState<'a> {
             (
                 Request::Put { .. } | Request::Grant { .. } | Request::Revoke { .. },
                 Response::Ok { .. },
-            ) => self.can_apply(request),
-            (_, Response::Ok { .. }) => self.can_apply(request) && returns_current,
+            ) => self.would_request_succeed(request),
+            (_, Response::Ok { .. }) => self.would_request_succeed(request) && returns_current,
             (Request::CompareAndSwap { .. }, Response::CompareFailed { .. }) => {
-                !self.can_apply(request) && returns_current
+                !self.would_request_succeed(request) && returns_current
             }
             (Request::Swap { .. } | Request::Revoke { .. }, Response::LeaseNotFound) => {
-                !self.can_apply(request)
+                !self.would_request_succeed(request)
             }
             (_, Response::CompareFailed { .. } | Response::LeaseNotFound) => false,
         }
     }
 
-    pub(super) fn after_request(&self, request: &'a Request) -> Self {
+    pub(super) fn state_after_request(&self, request: &'a Request) -> Self {
         let mut next = self.clone();
-        if !self.can_apply(request) {
+        if !self.would_request_succeed(request) {
             return next;
         }
         match request {
@@ -60,7 +60,7 @@ impl<'a> KeyState<'a> {
         next
     }
 
-    fn can_apply(&self, request: &Request) -> bool {
+    fn would_request_succeed(&self, request: &Request) -> bool {
         match request {
             Request::Get | Request::Put { .. } | Request::Delete => true,
             Request::CompareAndSwap { expected, .. } => expected.as_deref() == self.value,

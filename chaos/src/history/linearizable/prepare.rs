@@ -18,7 +18,7 @@ use crate::history::{Operation, Request, Response};
 pub(super) struct SearchProblem<'a> {
     /// The operations that must have taken effect, sorted by call time.
     pub(super) required: Vec<RequiredOperation<'a>>,
-    pub(super) optional: Vec<OptionalGroup<'a>>,
+    pub(super) optional: Vec<UnansweredRequestGroup<'a>>,
 }
 
 /// An operation that is known to have taken effect, so every linearization must contain it.
@@ -29,7 +29,7 @@ pub(super) struct RequiredOperation<'a> {
 }
 
 /// Identical requests that never got a response. Any number of them, including none, may have taken effect.
-pub(super) struct OptionalGroup<'a> {
+pub(super) struct UnansweredRequestGroup<'a> {
     pub(super) request: &'a Request,
     /// When each of the requests was sent, in ascending order.
     pub(super) calls: Vec<Duration>,
@@ -49,11 +49,12 @@ pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchPr
         {
             required
                 .push(RequiredOperation { operation, deadline: operation.began.max(*returned) });
-        } else if uses.may_have_affected(request) {
+        } else if uses.may_have_affected_a_response(request) {
             optional.entry(request).or_default().push(operation.began);
         }
     }
-    let optional = optional.into_iter().map(|(request, calls)| OptionalGroup { request, calls });
+    let optional =
+        optional.into_iter().map(|(request, calls)| UnansweredRequestGroup { request, calls });
     SearchProblem { required, optional: optional.collect() }
 }
 
@@ -88,7 +89,7 @@ impl<'a> UsedValuesAndLeases<'a> {
     }
 
     /// Whether `request`, whose outcome is unknown and whose value nobody read, could still explain another response.
-    fn may_have_affected(&self, request: &Request) -> bool {
+    fn may_have_affected_a_response(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,
             Request::Delete | Request::Revoke { .. } | Request::Swap { lease: Some(_), .. } => true,

@@ -30,7 +30,7 @@ struct SearchNode<'a> {
     state: KeyState<'a>,
 }
 
-/// For each `OptionalGroup`, by index, how many of its requests the partial linearization contains.
+/// For each `UnansweredRequestGroup`, by index, how many of its requests the partial linearization contains.
 type UsedCountByGroup = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
@@ -56,11 +56,15 @@ pub(super) fn find_linearization<'a>(
         earlier.push(used.clone());
         furthest = furthest.max((node.admitted - node.ready.len(), due));
         for index in node.ready.iter().rev() {
-            if let Some(next) = node.after_required(problem, *index) {
+            if let Some(next) = node.successor_by_required_operation(problem, *index) {
                 queue.push_front((next, used.clone()));
             }
         }
-        queue.extend(node.after_optional(problem, &used, problem.required[due].deadline));
+        queue.extend(node.successors_by_optional_request(
+            problem,
+            &used,
+            problem.required[due].deadline,
+        ));
     }
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
@@ -88,18 +92,22 @@ impl<'a> SearchNode<'a> {
     }
 
     /// Returns the node after running `problem.required[index]` next; `None` if the recorded response is impossible.
-    fn after_required(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
+    fn successor_by_required_operation(
+        &self,
+        problem: &SearchProblem<'a>,
+        index: usize,
+    ) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
-            Self { admitted: self.admitted, ready, state: self.state.after_request(request) }
+            Self { admitted: self.admitted, ready, state: self.state.state_after_request(request) }
                 .admit_ready_operations(problem)
         })
     }
 
     /// Returns the search nodes that result from running one more request whose outcome is unknown. Skips requests that
     /// were sent after `now`, and requests that would leave the key's state unchanged.
-    fn after_optional(
+    fn successors_by_optional_request(
         &self,
         problem: &SearchProblem<'a>,
         used: &UsedCountByGroup,
@@ -111,7 +119,7 @@ impl<'a> SearchNode<'a> {
             if group.calls.get(count).is_none_or(|call| *call > now) {
                 continue;
             }
-            let state = self.state.after_request(group.request);
+            let state = self.state.state_after_request(group.request);
             if state != self.state {
                 let mut used = used.clone();
                 used.insert(index, count + 1);

@@ -6,20 +6,20 @@ use crate::{
         Operation,
         Request::{self, Delete, Get, Grant, Revoke},
         Response::{self, CompareFailed, LeaseNotFound, Unknown},
-        example::{cas, shared_operation},
+        example::{compare_and_swap_request, shared_operation},
     },
     traffic::SplitMix64,
 };
 
-fn swap(value: &str, lease: Option<i64>) -> Request {
+fn swap_request(value: &str, lease: Option<i64>) -> Request {
     Request::Swap { value: value.to_owned(), lease }
 }
 
-fn ok(found: Option<&str>) -> Response {
+fn ok_response(found: Option<&str>) -> Response {
     Response::Ok { revision: 1, found: found.map(str::to_owned) }
 }
 
-fn compare_failed(found: Option<&str>) -> Response {
+fn compare_failed_response(found: Option<&str>) -> Response {
     CompareFailed { revision: 1, found: found.map(str::to_owned) }
 }
 
@@ -30,7 +30,7 @@ fn is_linearizable(operations: &[Operation]) -> bool {
 }
 
 /// Whether these requests and responses are linearizable when they run one after another, without overlap.
-fn holds_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
+fn is_linearizable_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bool {
     let timed = (0..).step_by(10).zip(steps);
     let operations =
         timed.map(|(at, (request, response))| shared_operation((at, at + 5), request, response));
@@ -41,66 +41,83 @@ fn holds_in_sequence(steps: impl IntoIterator<Item = (Request, Response)>) -> bo
 fn only_one_of_two_concurrent_transactions_wins() {
     let race = |second| {
         [
-            shared_operation((0, 9), cas(None, "a"), ok(None)),
-            shared_operation((0, 9), cas(None, "b"), second),
+            shared_operation((0, 9), compare_and_swap_request(None, "a"), ok_response(None)),
+            shared_operation((0, 9), compare_and_swap_request(None, "b"), second),
         ]
     };
-    assert!(is_linearizable(&race(compare_failed(Some("a")))));
-    assert!(!is_linearizable(&race(ok(None))));
-    assert!(!is_linearizable(&race(ok(Some("a")))));
-    assert!(!is_linearizable(&race(compare_failed(None))));
+    assert!(is_linearizable(&race(compare_failed_response(Some("a")))));
+    assert!(!is_linearizable(&race(ok_response(None))));
+    assert!(!is_linearizable(&race(ok_response(Some("a")))));
+    assert!(!is_linearizable(&race(compare_failed_response(None))));
 }
 
 #[test]
 fn a_deleted_value_does_not_come_back() {
-    let then = |found| [(swap("a", None), ok(None)), (Delete, ok(Some("a"))), (Get, ok(found))];
-    assert!(holds_in_sequence(then(None)));
-    assert!(!holds_in_sequence(then(Some("a"))));
+    let then = |found| {
+        [
+            (swap_request("a", None), ok_response(None)),
+            (Delete, ok_response(Some("a"))),
+            (Get, ok_response(found)),
+        ]
+    };
+    assert!(is_linearizable_in_sequence(then(None)));
+    assert!(!is_linearizable_in_sequence(then(Some("a"))));
 }
 
 #[test]
 fn a_revoke_deletes_the_key_only_while_it_is_attached() {
     let revoked = |between, found| {
-        let leased = [(Grant { lease: 1 }, ok(None)), (swap("a", Some(1)), ok(None))];
-        let rest = [(between, ok(Some("a"))), (Revoke { lease: 1 }, ok(None)), (Get, ok(found))];
-        holds_in_sequence(leased.into_iter().chain(rest))
+        let leased = [
+            (Grant { lease: 1 }, ok_response(None)),
+            (swap_request("a", Some(1)), ok_response(None)),
+        ];
+        let rest = [
+            (between, ok_response(Some("a"))),
+            (Revoke { lease: 1 }, ok_response(None)),
+            (Get, ok_response(found)),
+        ];
+        is_linearizable_in_sequence(leased.into_iter().chain(rest))
     };
     assert!(revoked(Get, None) && !revoked(Get, Some("a")));
-    assert!(revoked(swap("b", None), Some("b")) && !revoked(swap("b", None), None));
+    assert!(revoked(swap_request("b", None), Some("b")) && !revoked(swap_request("b", None), None));
 }
 
 #[test]
 fn a_granted_lease_exists_until_it_is_revoked() {
-    let (grant, put) = ((Grant { lease: 1 }, ok(None)), swap("a", Some(1)));
-    assert!(!holds_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
-    assert!(holds_in_sequence([
+    let (grant, put) = ((Grant { lease: 1 }, ok_response(None)), swap_request("a", Some(1)));
+    assert!(!is_linearizable_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
+    assert!(is_linearizable_in_sequence([
         grant.clone(),
         (Revoke { lease: 1 }, Unknown),
         (put.clone(), LeaseNotFound)
     ]));
-    assert!(!holds_in_sequence([grant, (Revoke { lease: 1 }, ok(None)), (put, ok(None))]));
+    assert!(!is_linearizable_in_sequence([
+        grant,
+        (Revoke { lease: 1 }, ok_response(None)),
+        (put, ok_response(None))
+    ]));
 }
 
 #[test]
 fn an_unread_put_with_a_lease_can_explain_a_missing_key() {
     let steps = |lease| {
         [
-            (swap("a", None), ok(None)),
-            (Grant { lease: 1 }, ok(None)),
-            (swap("b", lease), Unknown),
-            (Revoke { lease: 1 }, ok(None)),
-            (Get, ok(None)),
+            (swap_request("a", None), ok_response(None)),
+            (Grant { lease: 1 }, ok_response(None)),
+            (swap_request("b", lease), Unknown),
+            (Revoke { lease: 1 }, ok_response(None)),
+            (Get, ok_response(None)),
         ]
     };
-    assert!(holds_in_sequence(steps(Some(1))));
-    assert!(!holds_in_sequence(steps(None)));
+    assert!(is_linearizable_in_sequence(steps(Some(1))));
+    assert!(!is_linearizable_in_sequence(steps(None)));
 }
 
 #[test]
 fn each_of_many_unknown_deletes_takes_effect_at_most_once() {
     let vanishes = |times: usize| {
-        let writes = (0..=times).map(|it| (swap(&it.to_string(), None), ok(None)));
-        holds_in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
+        let writes = (0..=times).map(|it| (swap_request(&it.to_string(), None), ok_response(None)));
+        is_linearizable_in_sequence(vec![(Delete, Unknown); 100].into_iter().chain(writes))
     };
     assert!(vanishes(100));
     assert!(!vanishes(101));
@@ -111,18 +128,23 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
     let outages = (1..60).flat_map(|lease| {
         [
             (Grant { lease: -lease }, Unknown),
-            (Grant { lease }, ok(None)),
-            (swap(&format!("u{lease}"), Some(lease)), Unknown),
+            (Grant { lease }, ok_response(None)),
+            (swap_request(&format!("u{lease}"), Some(lease)), Unknown),
             (Delete, Unknown),
             (Revoke { lease }, Unknown),
             (Revoke { lease }, LeaseNotFound),
-            (Get, ok(None)),
+            (Get, ok_response(None)),
         ]
     });
-    let end =
-        |found| [(swap("a", None), ok(None)), (swap("b", None), ok(Some("a"))), (Get, ok(found))];
-    assert!(holds_in_sequence(outages.clone().chain(end(Some("b")))));
-    assert!(!holds_in_sequence(outages.chain(end(Some("a")))));
+    let end = |found| {
+        [
+            (swap_request("a", None), ok_response(None)),
+            (swap_request("b", None), ok_response(Some("a"))),
+            (Get, ok_response(found)),
+        ]
+    };
+    assert!(is_linearizable_in_sequence(outages.clone().chain(end(Some("b")))));
+    assert!(!is_linearizable_in_sequence(outages.chain(end(Some("a")))));
 }
 
 /// Whether the operations `open` are linearizable from `state`. Tries every order, as a reference for the checker.
@@ -133,7 +155,7 @@ fn has_linearization<'a>(state: &KeyState<'a>, open: &[&'a Operation]) -> bool {
         let rest = [&open[..index], &open[index + 1..]].concat();
         next.began <= deadline
             && state.allows_response(&next.request, &next.response)
-            && has_linearization(&state.after_request(&next.request), &rest)
+            && has_linearization(&state.state_after_request(&next.request), &rest)
     })
 }
 
@@ -142,14 +164,19 @@ fn random_operation(rng: &mut SplitMix64, index: u64) -> Operation {
         || Some(rng.next_below(2 * index + 1)).filter(|it| *it < index).map(|it| it.to_string());
     let (value, expected, found) = (index.to_string(), earlier(), earlier());
     let (request, response) = match rng.next_below(8) {
-        0 => (Get, ok(found.as_deref())),
-        1 => (Request::Put { value }, ok(None)),
-        2 => (swap(&value, Some(1)), ok(found.as_deref())),
-        3 if expected == found => (cas(expected.as_deref(), &value), ok(found.as_deref())),
-        3 => (cas(expected.as_deref(), &value), compare_failed(found.as_deref())),
-        4 => (Delete, ok(found.as_deref())),
-        5 => (Grant { lease: 1 }, ok(None)),
-        6 => (Revoke { lease: 1 }, ok(None)),
+        0 => (Get, ok_response(found.as_deref())),
+        1 => (Request::Put { value }, ok_response(None)),
+        2 => (swap_request(&value, Some(1)), ok_response(found.as_deref())),
+        3 if expected == found => {
+            (compare_and_swap_request(expected.as_deref(), &value), ok_response(found.as_deref()))
+        }
+        3 => (
+            compare_and_swap_request(expected.as_deref(), &value),
+            compare_failed_response(found.as_deref()),
+        ),
+        4 => (Delete, ok_response(found.as_deref())),
+        5 => (Grant { lease: 1 }, ok_response(None)),
+        6 => (Revoke { lease: 1 }, ok_response(None)),
         _ => (Revoke { lease: 1 }, LeaseNotFound),
     };
     let began = index + rng.next_below(3);

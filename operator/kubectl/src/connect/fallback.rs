@@ -70,7 +70,8 @@ mod tests {
             "users": [{"name": "a", "user": {}}, {"name": "b", "user": {"username": "admin"}}],
         });
         let kubeconfig = Kubeconfig::from_yaml(&kubeconfig.to_string()).unwrap();
-        let (context, cluster) = crate::connect::selected_context(&kubeconfig, Some("a")).unwrap();
+        let (context, cluster) =
+            crate::connect::find_context_and_cluster(&kubeconfig, Some("a")).unwrap();
         let config = config_without_proxy(&kubeconfig, context, cluster).unwrap();
         assert_eq!(config.root_cert, Some(vec![vec![1, 2, 3, 4], vec![5]]));
         assert!(!config.accept_invalid_certs);

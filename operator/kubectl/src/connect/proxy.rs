@@ -53,7 +53,7 @@ pub(super) fn normalize_proxy_url(proxy: &str) -> Result<String, InvalidProxy> {
         }
         None => (String::new(), authority),
     };
-    let (host, port) = split_port(address);
+    let (host, port) = split_host_and_port(address);
     let port = port.map_or(Ok(default_port), str::parse::<u16>).map_err(|_| InvalidProxy)?;
     Ok(format!("{scheme}://{credentials}{host}:{port}"))
 }
@@ -67,7 +67,7 @@ fn matches_no_proxy_entry(entry: &str, host: &str, port: u16) -> bool {
         let range = parse_ip(network).zip(bits.parse().ok());
         return ip.zip(range).is_some_and(|(ip, (network, bits))| is_in_subnet(ip, network, bits));
     }
-    let (name, only_port) = split_port(entry);
+    let (name, only_port) = split_host_and_port(entry);
     if name.is_empty() || only_port.is_some_and(|only| only.parse() != Ok(port)) {
         return false;
     }
@@ -81,7 +81,7 @@ fn matches_no_proxy_entry(entry: &str, host: &str, port: u16) -> bool {
 }
 
 /// Splits `host:port` and `[address]:port`. An IPv6 address without brackets has no port.
-fn split_port(address: &str) -> (&str, Option<&str>) {
+fn split_host_and_port(address: &str) -> (&str, Option<&str>) {
     match address.rsplit_once(':') {
         Some((host, port)) if host.ends_with(']') || !host.contains(':') => {
             (host, Some(port).filter(|port| !port.is_empty()))

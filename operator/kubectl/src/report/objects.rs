@@ -17,9 +17,9 @@ use operator::{
 use serde_json::Value;
 
 use super::format_read_error;
-use crate::{Session, status::belongs_to_cluster};
+use crate::{Session, status::is_cluster_object_name};
 
-enum ObjectFilter {
+enum ClusterObjectMatchRule {
     Label,
     Reference,
     Event,
@@ -30,20 +30,23 @@ pub(super) async fn collect_objects(
     cluster: &EtcdCluster,
 ) -> Vec<(String, String)> {
     let kinds = [
-        (api_resource::<EtcdBackup>(), ObjectFilter::Reference),
-        (api_resource::<EtcdUser>(), ObjectFilter::Reference),
-        (api_resource::<StatefulSet>(), ObjectFilter::Label),
-        (api_resource::<Pod>(), ObjectFilter::Label),
-        (api_resource::<PersistentVolumeClaim>(), ObjectFilter::Label),
-        (api_resource::<Service>(), ObjectFilter::Label),
-        (api_resource::<ConfigMap>(), ObjectFilter::Label),
-        (api_resource::<PodDisruptionBudget>(), ObjectFilter::Label),
-        (api_resource::<Event>(), ObjectFilter::Event),
+        (api_resource::<EtcdBackup>(), ClusterObjectMatchRule::Reference),
+        (api_resource::<EtcdUser>(), ClusterObjectMatchRule::Reference),
+        (api_resource::<StatefulSet>(), ClusterObjectMatchRule::Label),
+        (api_resource::<Pod>(), ClusterObjectMatchRule::Label),
+        (api_resource::<PersistentVolumeClaim>(), ClusterObjectMatchRule::Label),
+        (api_resource::<Service>(), ClusterObjectMatchRule::Label),
+        (api_resource::<ConfigMap>(), ClusterObjectMatchRule::Label),
+        (api_resource::<PodDisruptionBudget>(), ClusterObjectMatchRule::Label),
+        (api_resource::<Event>(), ClusterObjectMatchRule::Event),
     ];
     let own = serde_json::to_value(cluster).unwrap_or_default();
     let mut parts = vec![("EtcdCluster".to_owned(), to_redacted_yaml(own))];
     for (kind, of) in kinds {
-        parts.push((kind.kind.clone(), list_as_yaml(session, cluster, &kind, &of).await));
+        parts.push((
+            kind.kind.clone(),
+            list_cluster_objects_as_yaml(session, cluster, &kind, &of).await,
+        ));
     }
     parts
 }
@@ -52,18 +55,18 @@ fn api_resource<K: Resource<DynamicType = ()>>() -> ApiResource {
     ApiResource::erase::<K>(&())
 }
 
-async fn list_as_yaml(
+async fn list_cluster_objects_as_yaml(
     session: &Session,
     cluster: &EtcdCluster,
     kind: &ApiResource,
-    of: &ObjectFilter,
+    of: &ClusterObjectMatchRule,
 ) -> String {
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
     let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
     let params = match of {
-        ObjectFilter::Label => ListParams::default().labels(&label),
-        ObjectFilter::Reference | ObjectFilter::Event => ListParams::default(),
+        ClusterObjectMatchRule::Label => ListParams::default().labels(&label),
+        ClusterObjectMatchRule::Reference | ClusterObjectMatchRule::Event => ListParams::default(),
     };
     let list = match api.list(&params).await {
         Ok(list) => list.items,
@@ -71,11 +74,11 @@ async fn list_as_yaml(
     };
     let name = cluster.name_any();
     let belongs = |it: &DynamicObject| match of {
-        ObjectFilter::Label => true,
-        ObjectFilter::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
-        ObjectFilter::Event => it.data["involvedObject"]["name"]
+        ClusterObjectMatchRule::Label => true,
+        ClusterObjectMatchRule::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
+        ClusterObjectMatchRule::Event => it.data["involvedObject"]["name"]
             .as_str()
-            .is_some_and(|it| belongs_to_cluster(it, &name)),
+            .is_some_and(|it| is_cluster_object_name(it, &name)),
     };
     let found = list.into_iter().filter(belongs);
     let found: Vec<String> =

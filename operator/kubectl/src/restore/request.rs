@@ -14,15 +14,15 @@ use kube::{
         watcher::{self, watch_object},
     },
 };
-use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_chain};
+use operator::{EtcdCluster, cluster::identity::RESTORE_ANNOTATION, error::error_chain_to_string};
 use tokio::time::{Instant, timeout_at};
 
-use super::verdict::{Verdict, is_restoring, restore_verdict};
-use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_error};
+use super::verdict::{RestoreVerdict, is_restoring, restore_verdict};
+use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_watch_error};
 
 /// Why a restore request failed. The messages also tell the user whether the restore may still start.
 #[derive(Debug, thiserror::Error)]
-enum RequestError {
+enum RestoreRequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
     AlreadyRunning,
     #[error("no restore was requested, because the etcd cluster ID has changed; check the status")]
@@ -34,25 +34,25 @@ enum RequestError {
     )]
     StaleVerdict,
     #[error("no restore was requested")]
-    NotSubmitted(#[source] WaitError),
+    NotSubmitted(#[source] WatchOrAnnotateError),
     #[error("the operator rejected the restore: {0}\nThe request was withdrawn")]
     Rejected(String),
     #[error("another client removed or replaced the restore request; check the cluster's status")]
     Superseded,
     #[error(
         "{}\nThe request is still in place, and the restore may start later. To withdraw it: {withdraw}",
-        error_chain(cause)
+        error_chain_to_string(cause)
     )]
-    StillInPlace { cause: WaitError, withdraw: String },
+    StillInPlace { cause: WatchOrAnnotateError, withdraw: String },
     #[error(
         "{}\nThe request may have been stored, and the restore may start later. To withdraw it: {withdraw}",
-        error_chain(cause)
+        error_chain_to_string(cause)
     )]
-    MaybeInPlace { cause: WaitError, withdraw: String },
+    MaybeInPlace { cause: WatchOrAnnotateError, withdraw: String },
 }
 
 #[derive(Debug, thiserror::Error)]
-enum WaitError {
+enum WatchOrAnnotateError {
     #[error("timed out waiting for the operator")]
     TimedOut,
     #[error("failed to watch the EtcdCluster")]
@@ -71,7 +71,7 @@ pub(crate) async fn submit_and_wait(
     timeout: Option<Duration>,
     progress: &mut impl FnMut(&str),
 ) -> Result<(), PluginError> {
-    let (api, name) = (session.api::<EtcdCluster>(), cluster.name_any());
+    let (api, name) = (session.namespaced_api::<EtcdCluster>(), cluster.name_any());
     let context = session.context.as_ref().map(|it| format!(" --context {it}")).unwrap_or_default();
     let namespace = &session.namespace;
     let mut request = RestoreRequest {
@@ -85,7 +85,7 @@ pub(crate) async fn submit_and_wait(
             "`kubectl annotate etcdcluster {name} -n {namespace}{context} {RESTORE_ANNOTATION}-`"
         ),
     };
-    let failed = |error: RequestError| PluginError::Refused(error_chain(&error));
+    let failed = |error: RestoreRequestError| PluginError::Refused(error_chain_to_string(&error));
     request.submit().await.map_err(failed)?;
     progress("restore requested; waiting for the operator. Ctrl-C does not withdraw the request");
     request.await_verdict(progress).await.map_err(failed)
@@ -105,28 +105,32 @@ struct RestoreRequest<'a> {
 impl RestoreRequest<'_> {
     /// Requests the restore by writing its annotation. If an earlier request is present, first removes that request's
     /// annotation and waits until the status no longer mentions that request.
-    async fn submit(&mut self) -> Result<(), RequestError> {
+    async fn submit(&mut self) -> Result<(), RestoreRequestError> {
         let mut awaits_cleanup = false;
         loop {
             let cluster = match self.next_cluster_update().await {
-                Err(WaitError::TimedOut) if awaits_cleanup => Err(RequestError::StaleVerdict),
-                state => state.map_err(RequestError::NotSubmitted),
+                Err(WatchOrAnnotateError::TimedOut) if awaits_cleanup => {
+                    Err(RestoreRequestError::StaleVerdict)
+                }
+                state => state.map_err(RestoreRequestError::NotSubmitted),
             };
-            let cluster = cluster?.ok_or(RequestError::Deleted)?;
+            let cluster = cluster?.ok_or(RestoreRequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             if is_restoring(&status) {
-                return Err(RequestError::AlreadyRunning);
+                return Err(RestoreRequestError::AlreadyRunning);
             }
             if status.cluster_id.as_ref() != Some(&self.cluster_id) {
-                return Err(RequestError::ClusterReplaced);
+                return Err(RestoreRequestError::ClusterReplaced);
             }
             let has_request = cluster.annotations().contains_key(RESTORE_ANNOTATION);
-            awaits_cleanup =
-                !has_request && restore_verdict(&status, &self.cluster_id) != Verdict::Absent;
+            awaits_cleanup = !has_request
+                && restore_verdict(&status, &self.cluster_id) != RestoreVerdict::Absent;
             if has_request {
-                self.annotate(&cluster, None).await.map_err(RequestError::NotSubmitted)?;
+                self.set_restore_annotation(&cluster, None)
+                    .await
+                    .map_err(RestoreRequestError::NotSubmitted)?;
             } else if !awaits_cleanup {
-                let written = self.annotate(&cluster, Some(self.value)).await;
+                let written = self.set_restore_annotation(&cluster, Some(self.value)).await;
                 if written.map_err(|cause| self.classify_submit_error(cause))? {
                     return Ok(());
                 }
@@ -134,51 +138,58 @@ impl RestoreRequest<'_> {
         }
     }
 
-    async fn await_verdict(&mut self, progress: &mut impl FnMut(&str)) -> Result<(), RequestError> {
+    async fn await_verdict(
+        &mut self,
+        progress: &mut impl FnMut(&str),
+    ) -> Result<(), RestoreRequestError> {
         let mut last_message = String::new();
         loop {
             let cluster = self
                 .next_cluster_update()
                 .await
-                .map_err(|cause| self.still_requested_error(cause))?;
-            let cluster = cluster.ok_or(RequestError::Deleted)?;
+                .map_err(|cause| self.request_still_in_place_error(cause))?;
+            let cluster = cluster.ok_or(RestoreRequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
             if annotation.is_some_and(|value| value != self.value) {
-                return Err(RequestError::Superseded);
+                return Err(RestoreRequestError::Superseded);
             }
             match restore_verdict(&status, &self.cluster_id) {
-                Verdict::Accepted => return Ok(()),
-                Verdict::Rejected(message) => match self.annotate(&cluster, None).await {
-                    Ok(true) => return Err(RequestError::Rejected(message.to_owned())),
-                    Ok(false) => {}
-                    Err(cause) => {
-                        progress(&format!("the operator rejected the restore: {message}"));
-                        return Err(self.still_requested_error(cause));
+                RestoreVerdict::Accepted => return Ok(()),
+                RestoreVerdict::Rejected(message) => {
+                    match self.set_restore_annotation(&cluster, None).await {
+                        Ok(true) => return Err(RestoreRequestError::Rejected(message.to_owned())),
+                        Ok(false) => {}
+                        Err(cause) => {
+                            progress(&format!("the operator rejected the restore: {message}"));
+                            return Err(self.request_still_in_place_error(cause));
+                        }
                     }
-                },
-                _ if annotation.is_none() => return Err(RequestError::Superseded),
-                Verdict::Pending(message) if message != last_message => {
+                }
+                _ if annotation.is_none() => return Err(RestoreRequestError::Superseded),
+                RestoreVerdict::Pending(message) if message != last_message => {
                     progress(message);
                     message.clone_into(&mut last_message);
                 }
-                Verdict::Pending(_) | Verdict::Absent => {}
+                RestoreVerdict::Pending(_) | RestoreVerdict::Absent => {}
             }
         }
     }
 
     /// Returns the next state of the cluster, or `None` if it was deleted.
-    async fn next_cluster_update(&mut self) -> Result<Option<EtcdCluster>, WaitError> {
+    async fn next_cluster_update(&mut self) -> Result<Option<EtcdCluster>, WatchOrAnnotateError> {
         loop {
             let next = self.changes.next();
             let change = match self.deadline {
-                Some(at) => timeout_at(at, next).await.map_err(|_| WaitError::TimedOut)?,
+                Some(at) => {
+                    timeout_at(at, next).await.map_err(|_| WatchOrAnnotateError::TimedOut)?
+                }
                 None => next.await,
             };
             match change.transpose() {
                 Ok(state) => return Ok(state.flatten().filter(|it| it.uid() == self.uid)),
-                Err(error) if is_permanent_error(&error) => {
-                    return Err(WaitError::Watch(error.into()));
+                Err(error) if is_permanent_watch_error(&error) => {
+                    return Err(WatchOrAnnotateError::Watch(error.into()));
                 }
                 Err(_) => {}
             }
@@ -187,27 +198,27 @@ impl RestoreRequest<'_> {
 
     /// Sets the restore annotation to `value`, or removes it for `None`. Writes nothing and returns `false` if the
     /// EtcdCluster has changed since `seen` was read.
-    async fn annotate(
+    async fn set_restore_annotation(
         &mut self,
         seen: &EtcdCluster,
         value: Option<&str>,
-    ) -> Result<bool, WaitError> {
+    ) -> Result<bool, WatchOrAnnotateError> {
         let written = annotate_if_unchanged(&self.api, seen, RESTORE_ANNOTATION, value).await;
-        written.map_err(|error| WaitError::Annotate(error.into()))
+        written.map_err(|error| WatchOrAnnotateError::Annotate(error.into()))
     }
 
     /// Converts a failure to write the restore annotation into an error that says whether the write may have been
     /// applied anyway. Only a 4xx response proves that it was not.
-    fn classify_submit_error(&self, cause: WaitError) -> RequestError {
-        if let WaitError::Annotate(error) = &cause
+    fn classify_submit_error(&self, cause: WatchOrAnnotateError) -> RestoreRequestError {
+        if let WatchOrAnnotateError::Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)
         {
-            return RequestError::NotSubmitted(cause);
+            return RestoreRequestError::NotSubmitted(cause);
         }
-        RequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
+        RestoreRequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
     }
 
-    fn still_requested_error(&self, cause: WaitError) -> RequestError {
-        RequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
+    fn request_still_in_place_error(&self, cause: WatchOrAnnotateError) -> RestoreRequestError {
+        RestoreRequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
     }
 }

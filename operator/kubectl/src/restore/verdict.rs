@@ -9,7 +9,7 @@ const REASON_PENDING: &str = "RestorePending";
 const REASON_REJECTED: &str = "RestoreRejected";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict<'a> {
+pub(super) enum RestoreVerdict<'a> {
     /// The status does not mention a restore request.
     Absent,
     /// The operator is checking the request, or backing up the current data.
@@ -21,10 +21,13 @@ pub(super) enum Verdict<'a> {
 }
 
 /// Returns the state of a restore request. `cluster_id` is the etcd cluster ID at request time; a restore changes it.
-pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &str) -> Verdict<'a> {
+pub(super) fn restore_verdict<'a>(
+    status: &'a EtcdClusterStatus,
+    cluster_id: &str,
+) -> RestoreVerdict<'a> {
     let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
     if is_replaced || find_condition(status, PROGRESSING, &[REASON_RESTORING]).is_some() {
-        return Verdict::Accepted;
+        return RestoreVerdict::Accepted;
     }
     let pending = find_condition(status, PROGRESSING, &[REASON_PENDING]);
     // The conditions may report a worse problem instead, so they are only a fallback for an operator or CRD without
@@ -33,18 +36,20 @@ pub(super) fn restore_verdict<'a>(status: &'a EtcdClusterStatus, cluster_id: &st
     {
         let message = restore.message.as_deref().unwrap_or_default();
         return match restore.phase {
-            RestorePhase::Rejected => Verdict::Rejected(message),
-            RestorePhase::Pending if restore.blocked_since.is_some() => Verdict::Rejected(message),
-            RestorePhase::Pending => Verdict::Pending(pending.map_or("", |it| &it.message)),
-            _ => Verdict::Accepted,
+            RestorePhase::Rejected => RestoreVerdict::Rejected(message),
+            RestorePhase::Pending if restore.blocked_since.is_some() => {
+                RestoreVerdict::Rejected(message)
+            }
+            RestorePhase::Pending => RestoreVerdict::Pending(pending.map_or("", |it| &it.message)),
+            _ => RestoreVerdict::Accepted,
         };
     }
     let degraded = find_condition(status, DEGRADED, &[REASON_PENDING, REASON_REJECTED])
         .filter(|it| it.status == "True");
     if let Some(rejection) = degraded {
-        return Verdict::Rejected(&rejection.message);
+        return RestoreVerdict::Rejected(&rejection.message);
     }
-    pending.map_or(Verdict::Absent, |it| Verdict::Pending(&it.message))
+    pending.map_or(RestoreVerdict::Absent, |it| RestoreVerdict::Pending(&it.message))
 }
 
 /// Whether a restore is running. Also checks `Degraded`, because `Progressing` may show a restore step as its reason.
@@ -67,7 +72,7 @@ mod tests {
     use jiff::Timestamp;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-    use super::{Verdict::*, *};
+    use super::{RestoreVerdict::*, *};
 
     fn status_with(
         id: Option<&str>,

@@ -5,16 +5,18 @@ use kube::ResourceExt;
 use operator::{EtcdCluster, cluster::identity::CLIENT_PORT};
 use tokio::{io::copy_bidirectional, net::TcpListener};
 
-use crate::{PluginError, Session, io_error, lifecycle, port_forward::PortForwarder, reject};
+use crate::{
+    PluginError, Session, fail_with_message, lifecycle, map_io_error, port_forward::PortForwarder,
+};
 
 /// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
-pub(super) async fn open_local_ports(
+pub(super) async fn forward_local_ports_to_members(
     session: &Session,
     cluster: &EtcdCluster,
     member: Option<&str>,
 ) -> Result<Vec<u16>, PluginError> {
     let name = cluster.name_any();
-    let pods = session.api::<Pod>();
+    let pods = session.namespaced_api::<Pod>();
     let mut found = session.member_pods(cluster).await?;
     if let Some(member) = member {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
@@ -27,15 +29,15 @@ pub(super) async fn open_local_ports(
     let mut ports = Vec::new();
     for pod in found.iter().filter(is_running) {
         let listener =
-            TcpListener::bind(("127.0.0.1", 0)).await.map_err(io_error("open a port"))?;
-        ports.push(listener.local_addr().map_err(io_error("open a port"))?.port());
+            TcpListener::bind(("127.0.0.1", 0)).await.map_err(map_io_error("open a port"))?;
+        ports.push(listener.local_addr().map_err(map_io_error("open a port"))?.port());
         let forwarder = PortForwarder::new(pods.clone());
         tokio::spawn(forward_connections(listener, forwarder, pod.name_any()));
     }
     if ports.is_empty() {
-        let status = session.format_command("status", &name);
+        let status = session.format_plugin_command("status", &name);
         let why = format!("no member of {name} is running; run {status} to see why");
-        return reject(why);
+        return fail_with_message(why);
     }
     Ok(ports)
 }

@@ -16,7 +16,7 @@ use tracing::info;
 use super::{
     ArchiverError,
     log_writer::LogWriter,
-    position::{PositionOrigin, newest_backup_revision},
+    position::{ResumeSource, newest_backup_revision},
 };
 
 /// How long the archiver waits for a requested full backup before exiting to request it again. A request is lost if the
@@ -24,23 +24,23 @@ use super::{
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 #[derive(Clone, Copy)]
-pub(super) struct DetachedLog {
+pub(super) struct LogAwaitingBackup {
     /// The revision just before this log starts. Restoring the log needs a full backup at or after this revision.
     from: i64,
     since: Instant,
 }
 
-impl DetachedLog {
+impl LogAwaitingBackup {
     /// Returns the state of a resumed log that still lacks a full backup, or `None` if `origin` is not such a log. If
     /// the backup has not been requested yet, fails instead, because the archiver requests a backup by exiting.
-    pub(super) async fn resume(
-        origin: PositionOrigin,
+    pub(super) async fn from_resume_source(
+        origin: ResumeSource,
         writer: &mut LogWriter,
     ) -> Result<Option<Self>, ArchiverError> {
-        let PositionOrigin::Detached { from, is_requested } = origin else { return Ok(None) };
+        let ResumeSource::Detached { from, is_requested } = origin else { return Ok(None) };
         let detached = Self { from, since: Instant::now() };
         if !is_requested {
-            return Err(detached.request_backup(writer).await);
+            return Err(detached.mark_backup_requested(writer).await);
         }
         info!(from, "the change log cannot be restored until the next full backup is complete");
         Ok(Some(detached))
@@ -54,17 +54,17 @@ impl DetachedLog {
         folder: &Path,
         writer: &mut LogWriter,
     ) -> Result<bool, ArchiverError> {
-        if newest_backup_revision(store, folder, writer.history()).await? >= Some(self.from) {
+        if newest_backup_revision(store, folder, writer.history_id()).await? >= Some(self.from) {
             return Ok(true);
         }
         if self.since.elapsed() >= BACKUP_REQUEST_INTERVAL {
-            return Err(self.request_backup(writer).await);
+            return Err(self.mark_backup_requested(writer).await);
         }
         Ok(false)
     }
 
-    async fn request_backup(self, writer: &mut LogWriter) -> ArchiverError {
+    async fn mark_backup_requested(self, writer: &mut LogWriter) -> ArchiverError {
         let why = format!("the change log has a gap before revision {}", self.from + 1);
-        writer.upload_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
+        writer.upload_log_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

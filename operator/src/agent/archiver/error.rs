@@ -8,7 +8,7 @@ use tonic::Code;
 use crate::{
     agent::{StoreError, catalog::CatalogError, log::LogReadError},
     api::InvalidRecipients,
-    etcd::CallFailed,
+    etcd::EtcdCallError,
     tls::TlsError,
 };
 
@@ -82,7 +82,7 @@ pub enum ConnectionError {
     Connection(#[from] etcd_client::Error),
     /// The linearizable read failed, because the member has no leader or rejected the request.
     #[error("the member cannot serve a linearizable read")]
-    Behind(#[from] CallFailed),
+    Behind(#[from] EtcdCallError),
     #[error("the member closed the watch")]
     Ended,
     #[error("the member canceled the watch: {0}")]
@@ -95,37 +95,37 @@ pub enum ConnectionError {
 
 impl ConnectionError {
     /// Whether a watch response exceeded the size limit of this client or of etcd's gRPC server.
-    pub(super) fn is_too_large(&self) -> bool {
+    pub(super) fn is_response_too_large(&self) -> bool {
         let codes = [Code::OutOfRange, Code::ResourceExhausted];
         matches!(self, Self::Connection(etcd_client::Error::GRpcStatus(status)) if codes.contains(&status.code()))
     }
 }
 
 /// An error that ends either the current connection or the whole archiver.
-pub(super) enum SessionError {
+pub(super) enum ConnectionOrFatalError {
     Connection(ConnectionError),
     Fatal(ArchiverError),
 }
 
-impl From<ConnectionError> for SessionError {
+impl From<ConnectionError> for ConnectionOrFatalError {
     fn from(lost: ConnectionError) -> Self {
         Self::Connection(lost)
     }
 }
 
-impl From<CallFailed> for SessionError {
-    fn from(failed: CallFailed) -> Self {
+impl From<EtcdCallError> for ConnectionOrFatalError {
+    fn from(failed: EtcdCallError) -> Self {
         Self::Connection(failed.into())
     }
 }
 
-impl From<ArchiverError> for SessionError {
+impl From<ArchiverError> for ConnectionOrFatalError {
     fn from(failed: ArchiverError) -> Self {
         Self::Fatal(failed)
     }
 }
 
-impl From<io::Error> for SessionError {
+impl From<io::Error> for ConnectionOrFatalError {
     fn from(error: io::Error) -> Self {
         Self::Fatal(error.into())
     }

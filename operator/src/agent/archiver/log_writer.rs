@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::{
-    error::{ArchiverError, SessionError},
+    error::{ArchiverError, ConnectionOrFatalError},
     position::ResumePosition,
     watch::RevisionWrites,
 };
@@ -22,7 +22,7 @@ use crate::{
     },
     api::version::EtcdVersion,
     backend::Clock,
-    etcd::{CallFailed, MemberClient},
+    etcd::{EtcdCallError, MemberClient},
 };
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
@@ -65,7 +65,7 @@ impl LogWriter {
     ) -> Result<Self, ArchiverError> {
         let ResumePosition { last, until, .. } = position;
         Ok(Self {
-            file: LogFileBuilder::starting_after(last, clock.now())?,
+            file: LogFileBuilder::new_after_revision(last, clock.now())?,
             store,
             folder,
             history,
@@ -102,12 +102,12 @@ impl LogWriter {
         self.started.elapsed()
     }
 
-    pub(super) fn history(&self) -> HistoryId {
+    pub(super) fn history_id(&self) -> HistoryId {
         self.history
     }
 
     /// Records that every write acknowledged before `until` has been received.
-    pub(super) fn confirm_received_until(&mut self, until: Timestamp) {
+    pub(super) fn mark_writes_received_until(&mut self, until: Timestamp) {
         self.until = until;
         if self.is_empty() {
             self.stored = until;
@@ -148,7 +148,7 @@ impl LogWriter {
         &mut self,
         member: &MemberClient,
         revisions: Vec<RevisionWrites>,
-    ) -> Result<(), SessionError> {
+    ) -> Result<(), ConnectionOrFatalError> {
         self.record_lease_ttls(member, &revisions).await?;
         for writes in revisions {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
@@ -168,7 +168,7 @@ impl LogWriter {
             self.fingerprint = None;
             self.file.append_revision(writes, self.clock.now())?;
             if self.file.is_full() {
-                self.upload_file().await?;
+                self.upload_log_file().await?;
             }
         }
         Ok(())
@@ -188,14 +188,14 @@ impl LogWriter {
         &mut self,
         member: &MemberClient,
         revisions: &[RevisionWrites],
-    ) -> Result<(), SessionError> {
+    ) -> Result<(), ConnectionOrFatalError> {
         let named = revisions.iter().flatten().map(|it| it.kv.lease).filter(|it| *it != 0);
         let mut new: Vec<i64> = named.filter(|it| !self.leases.contains_key(it)).collect();
         new.sort_unstable();
         new.dedup();
         let look_up = async |id| {
             let ttl = member.granted_lease_ttl(id).await?;
-            Ok::<_, CallFailed>((id, ttl.unwrap_or(EXPIRED_LEASE_TTL_SECONDS)))
+            Ok::<_, EtcdCallError>((id, ttl.unwrap_or(EXPIRED_LEASE_TTL_SECONDS)))
         };
         let lookups = stream::iter(new).map(look_up).buffered(MAX_CONCURRENT_LEASE_LOOKUPS);
         let ttls: Vec<_> = lookups.try_collect().await?;
@@ -209,15 +209,15 @@ impl LogWriter {
         Ok(())
     }
 
-    pub(super) async fn upload_file(&mut self) -> Result<(), ArchiverError> {
+    pub(super) async fn upload_log_file(&mut self) -> Result<(), ArchiverError> {
         let now = self.clock.now();
-        let next = LogFileBuilder::starting_after(self.last_revision(), now)?;
+        let next = LogFileBuilder::new_after_revision(self.last_revision(), now)?;
         let (span, mut bytes) = mem::replace(&mut self.file, next).finish(self.until, now)?;
         let mut file = span.file_path(&self.folder, self.history);
         if let Some(recipients) = &self.recipients {
             bytes = recipients.encrypt(&bytes)?;
             let compute = || RevisionFingerprint::from_writes(&self.writes);
-            file = self.fingerprint.unwrap_or_else(compute).encrypted_path(&file);
+            file = self.fingerprint.unwrap_or_else(compute).encrypted_log_file_path(&file);
         }
         let size = bytes.len();
         let stored = self.store.put(&file, bytes.into()).await;

@@ -20,22 +20,22 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use self::{
-    detached::DetachedLog,
-    position::{PositionOrigin, ResumePosition, find_resume_position},
+    detached::LogAwaitingBackup,
+    position::{ResumePosition, ResumeSource, find_resume_position},
     watch::RevisionWatch,
 };
 use super::{
-    AgentContext, FollowJob, latest::restorable_revision, log::HistoryId, packing::Recipients,
-    store::open_with_retry_timeout,
+    AgentContext, ArchiveJob, latest::highest_restorable_revision, log::HistoryId,
+    packing::Recipients, store::open_with_retry_timeout,
 };
 use crate::{etcd::MemberClient, tls::TlsClient};
 pub use error::{ArchiverError, ConnectionError};
-use error::{SessionError, WATCH_DELIVERY_TIMEOUT};
+use error::{ConnectionOrFatalError, WATCH_DELIVERY_TIMEOUT};
 use health::ArchiverHealth;
 use log_writer::LogWriter;
 
 /// The archiver exits after failing for this long, so that its termination message reports the cause.
-const MAX_FAILURE_DURATION: Duration = Duration::from_secs(60);
+const EXIT_AFTER_FAILING_FOR: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How often an empty log file is uploaded while the cluster is idle, to record that no writes happened.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 /// The archiver does not resume a log that is more than this many revisions behind. Catching up would block the
 /// member's writes while it loads all missed revisions into memory: 45,000 revisions of 1 KB took 400 MB.
-const MAX_REVISION_LAG: i64 = 20_000;
+const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
 
 /// After this many consecutive failed connections, the archiver assumes that the cluster is down, and reports the
 /// store's highest restorable revision as a metric. The restart of a single member stays below this count.
@@ -52,12 +52,13 @@ const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
 pub(super) async fn run_archiver(
-    job: &FollowJob,
+    job: &ArchiveJob,
     context: &AgentContext,
 ) -> Result<(), ArchiverError> {
     let recipients = Recipients::parse(&job.recipients)?;
-    let folder = job.cluster.directory(job.store.prefix());
-    let store = open_with_retry_timeout(&job.store, &folder, context, MAX_FAILURE_DURATION).await?;
+    let folder = job.cluster.store_directory(job.store.prefix());
+    let store =
+        open_with_retry_timeout(&job.store, &folder, context, EXIT_AFTER_FAILING_FOR).await?;
     let tls = context.tls_client()?;
     let health = ArchiverHealth::new(Duration::from_secs(job.interval));
     if let Some(address) = job.http_address {
@@ -85,20 +86,21 @@ pub(super) async fn run_archiver(
     loop {
         let lost = match archiver.archive_from_member().await {
             Ok(()) => return Ok(()),
-            Err(SessionError::Fatal(failed)) => return Err(failed),
-            Err(SessionError::Connection(lost)) => lost,
+            Err(ConnectionOrFatalError::Fatal(failed)) => return Err(failed),
+            Err(ConnectionOrFatalError::Connection(lost)) => lost,
         };
-        archiver.needs_fragments |= lost.is_too_large();
+        archiver.needs_fragments |= lost.is_response_too_large();
         archiver.flush_pending_writes().await?;
         archiver.record_connection_failure();
         // The linearizable read happens only once per interval.
-        if archiver.confirmed.elapsed() > MAX_FAILURE_DURATION + Duration::from_secs(job.interval) {
+        if archiver.confirmed.elapsed() > EXIT_AFTER_FAILING_FOR + Duration::from_secs(job.interval)
+        {
             return Err(match archiver.writer {
                 Some(writer) => ArchiverError::Lost { until: writer.stored_until(), why: lost },
                 None => ArchiverError::Unreached(lost),
             });
         }
-        warn!(error = %crate::error::error_chain(&lost), "reconnecting to etcd");
+        warn!(error = %crate::error::error_chain_to_string(&lost), "reconnecting to etcd");
         tokio::select! {
             () = context.stop.clone() => return Ok(()),
             () = sleep(RECONNECT_DELAY) => {}
@@ -107,7 +109,7 @@ pub(super) async fn run_archiver(
 }
 
 struct LogArchiver<'a> {
-    job: &'a FollowJob,
+    job: &'a ArchiveJob,
     context: &'a AgentContext,
     store: Arc<dyn ObjectStore>,
     /// The cluster's directory in the store.
@@ -121,7 +123,7 @@ struct LogArchiver<'a> {
     /// The revision of the full backup that the writer started from. `None` if it continued an existing log.
     starting_backup: Option<i64>,
     /// Set while the current log cannot be restored, because the store has no full backup to replay it onto.
-    detached: Option<DetachedLog>,
+    detached: Option<LogAwaitingBackup>,
     /// Whether the next watch must ask etcd to split its responses, because an unsplit response was too large.
     needs_fragments: bool,
     /// The number of failed connections since the last upload interval that completed.
@@ -134,15 +136,15 @@ struct LogArchiver<'a> {
 
 impl LogArchiver<'_> {
     /// Connects to a member and archives its writes until the connection fails or the agent is stopped.
-    async fn archive_from_member(&mut self) -> Result<(), SessionError> {
+    async fn archive_from_member(&mut self) -> Result<(), ConnectionOrFatalError> {
         let client = self.dial().await?;
         let member = MemberClient::new(client.clone());
-        let revision = member.revision().await?;
-        let report = member.member_report().await?;
+        let revision = member.linearizable_revision().await?;
+        let report = member.fetch_member_report().await?;
         let history = HistoryId { cluster: report.cluster_id, recoveries: self.job.recoveries };
         let mut writer = match self.writer.take() {
             Some(writer) => writer,
-            None => self.resume_from_store(&member, history, revision).await?,
+            None => self.resume_log_writer(&member, history, revision).await?,
         };
         let result = async {
             writer.check_same_cluster(history, revision)?;
@@ -156,10 +158,12 @@ impl LogArchiver<'_> {
         let result = result.await;
         let last = writer.last_revision();
         let obstacle = match &result {
-            Err(SessionError::Connection(ConnectionError::Compacted(to))) => {
+            Err(ConnectionOrFatalError::Connection(ConnectionError::Compacted(to))) => {
                 Some(format!("etcd has compacted its history up to revision {to}"))
             }
-            Err(SessionError::Connection(ConnectionError::Silent(_))) if self.needs_fragments => {
+            Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
+                if self.needs_fragments =>
+            {
                 Some("the next revision is too large for etcd to send in time".to_owned())
             }
             _ => None,
@@ -172,7 +176,7 @@ impl LogArchiver<'_> {
         let Some(obstacle) = obstacle else { return result };
         if self.starting_backup == Some(last) {
             // The next backup is likely to be outrun in the same way.
-            self.start_detached_log(&member, history).await?;
+            self.start_log_awaiting_backup(&member, history).await?;
         }
         let why = format!("the change log ends at revision {last}, and {obstacle}");
         Err(ArchiverError::NoBackup(why).into())
@@ -181,7 +185,7 @@ impl LogArchiver<'_> {
     /// Uploads the buffered writes after a connection failure, because the buffer may hold their only surviving copy.
     async fn flush_pending_writes(&mut self) -> Result<(), ArchiverError> {
         let Some(writer) = self.writer.as_mut().filter(|it| !it.is_empty()) else { return Ok(()) };
-        writer.upload_file().await?;
+        writer.upload_log_file().await?;
         if self.detached.is_none() {
             self.health.set_restorable_revision(writer.last_revision());
         }
@@ -196,54 +200,55 @@ impl LogArchiver<'_> {
             let (store, job, health) =
                 (Arc::clone(&self.store), self.job.clone(), self.health.clone());
             tokio::spawn(async move {
-                let revision = restorable_revision(&store, &job).await;
+                let revision = highest_restorable_revision(&store, &job).await;
                 revision.inspect(|revision| health.set_restorable_revision(*revision))
             });
         }
     }
 
     async fn dial(&self) -> Result<Client, ConnectionError> {
-        let FollowJob { member, port, .. } = self.job;
+        let ArchiveJob { member, port, .. } = self.job;
         Ok(self.context.dial(member, *port, self.tls.as_ref()).await?)
     }
 
-    async fn resume_from_store(
+    async fn resume_log_writer(
         &mut self,
         member: &MemberClient,
         history: HistoryId,
         revision: i64,
-    ) -> Result<LogWriter, SessionError> {
+    ) -> Result<LogWriter, ConnectionOrFatalError> {
         let needed = |why| Err(ArchiverError::NoBackup(why).into());
-        let is_near = |last| revision - last <= MAX_REVISION_LAG && !self.is_log_stuck;
+        let is_near = |last| revision - last <= MAX_CATCH_UP_REVISIONS && !self.is_log_stuck;
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!("the store has no full backup for cluster history {history}"));
         };
         let (last, origin) = (position.last, position.origin);
-        if revision - last > MAX_REVISION_LAG {
-            self.start_detached_log(member, history).await?;
+        if revision - last > MAX_CATCH_UP_REVISIONS {
+            self.start_log_awaiting_backup(member, history).await?;
             return needed(format!(
                 "the change log ends at revision {last}, too far behind the cluster's revision \
                  {revision}"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;
-        self.starting_backup = (origin == PositionOrigin::Backup).then_some(last);
-        self.detached = DetachedLog::resume(origin, &mut writer).await?;
+        self.starting_backup = (origin == ResumeSource::Backup).then_some(last);
+        self.detached = LogAwaitingBackup::from_resume_source(origin, &mut writer).await?;
         info!(%history, last, revision, "following");
         Ok(writer)
     }
 
     /// Starts a new change log at the cluster's current revision, which leaves a gap after the old log. The new log
     /// cannot be restored until the operator has taken another full backup.
-    async fn start_detached_log(
+    async fn start_log_awaiting_backup(
         &self,
         member: &MemberClient,
         history: HistoryId,
-    ) -> Result<(), SessionError> {
+    ) -> Result<(), ConnectionOrFatalError> {
         let now = self.context.clock.now();
-        let position = ResumePosition::new(member.revision().await?, now, PositionOrigin::Log);
-        Ok(self.new_log_writer(history, position)?.upload_file().await?)
+        let position =
+            ResumePosition::new(member.linearizable_revision().await?, now, ResumeSource::Log);
+        Ok(self.new_log_writer(history, position)?.upload_log_file().await?)
     }
 
     fn new_log_writer(
@@ -262,7 +267,7 @@ impl LogArchiver<'_> {
         member: &MemberClient,
         watch: &mut RevisionWatch,
         writer: &mut LogWriter,
-    ) -> Result<bool, SessionError> {
+    ) -> Result<bool, ConnectionOrFatalError> {
         let due = Instant::now() + Duration::from_secs(self.job.interval);
         let mut is_last = false;
         while !is_last && Instant::now() < due {
@@ -275,27 +280,28 @@ impl LogArchiver<'_> {
         }
         // A partitioned member's watch looks idle, but the member fails this linearizable read.
         let now = self.context.clock.now();
-        let revision = member.revision().await?;
+        let revision = member.linearizable_revision().await?;
         while writer.last_revision() < revision {
             let received = timeout(WATCH_DELIVERY_TIMEOUT, watch.next_revisions()).await;
             let received = received.map_err(|_| ConnectionError::Silent(revision))??;
             writer.append_revisions(member, received).await?;
         }
-        writer.confirm_received_until(now);
+        writer.mark_writes_received_until(now);
         (self.confirmed, self.failures, self.needs_fragments) = (Instant::now(), 0, false);
         if !is_last && self.pruned.is_none_or(|it| it.elapsed() >= PRUNE_INTERVAL) {
             let is_first = self.pruned.replace(Instant::now()).is_none();
             let (store, job) = (Arc::clone(&self.store), self.job.clone());
-            let history = writer.history();
-            let mut prune =
-                tokio::spawn(async move { retention::prune_log(&store, &job, history, now).await });
+            let history = writer.history_id();
+            let mut prune = tokio::spawn(async move {
+                retention::prune_change_log(&store, &job, history, now).await
+            });
             // Uploads wait for pruning only at startup, when the volume may be full.
             if is_first {
                 let _ = timeout(INITIAL_PRUNE_TIMEOUT, &mut prune).await;
             }
         }
         if !writer.is_empty() || writer.time_since_upload() >= IDLE_UPLOAD_INTERVAL {
-            writer.upload_file().await?;
+            writer.upload_log_file().await?;
         }
         if let Some(detached) = self.detached.filter(|_| !is_last)
             && detached.has_base_backup(&self.store, &self.folder, writer).await?

@@ -9,11 +9,11 @@ use object_store::{ObjectStore, path::Path};
 
 use super::{ArchiverError, watch::RevisionWrites};
 use crate::agent::{
-    FollowJob,
+    ArchiveJob,
     catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
-    log::{HistoryId, LogEntry, LogSpan, RevisionFingerprint, read_entries},
+    log::{HistoryId, LogEntry, LogFileRange, RevisionFingerprint, read_entries},
     manifest::MANIFEST_SUFFIX,
-    packing::read_chunks,
+    packing::stream_raw_file,
 };
 
 /// The point at which the log archiver resumes: the last revision in the backup store, and what is known about it.
@@ -28,12 +28,12 @@ pub(super) struct ResumePosition {
     pub(super) fingerprint: Option<RevisionFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,
-    pub(super) origin: PositionOrigin,
+    pub(super) origin: ResumeSource,
 }
 
 /// Whether the log archiver resumes from a full backup, from a restorable change log or from a log that lacks a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PositionOrigin {
+pub(super) enum ResumeSource {
     /// The archiver resumes from the revision of a full backup.
     Backup,
     /// The archiver resumes at the end of a change log that is restorable, because it continues a stored full backup.
@@ -48,7 +48,7 @@ pub(super) enum PositionOrigin {
 
 impl ResumePosition {
     /// Creates a position at revision `last`, without a record of that revision's writes.
-    pub(super) fn new(last: i64, until: Timestamp, origin: PositionOrigin) -> Self {
+    pub(super) fn new(last: i64, until: Timestamp, origin: ResumeSource) -> Self {
         Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
     }
 }
@@ -59,26 +59,26 @@ impl ResumePosition {
 /// revision. The log then has no gap, so pruning the newer backup later leaves every revision restorable.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
-    job: &FollowJob,
+    job: &ArchiveJob,
     history: HistoryId,
     can_continue: impl Fn(i64) -> bool,
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
-    let mut spans: Vec<(LogSpan, &Path)> = files
+    let mut spans: Vec<(LogFileRange, &Path)> = files
         .iter()
-        .filter_map(|file| Some((LogSpan::parse_path(file)?, file)))
+        .filter_map(|file| Some((LogFileRange::parse_path(file)?, file)))
         .filter_map(|((of, span), file)| (of == history).then_some((span, file)))
         .collect();
     spans.sort_by_key(|(span, _)| (span.last, span.until, span.first));
-    let backup = newest_backup(store, &files, history).await?;
+    let backup = position_of_newest_backup(store, &files, history).await?;
     let Some((span, _)) = spans.last() else { return Ok(backup) };
     let (last, until) = (span.last, span.until);
     let made_by = backup.as_ref().and_then(|it| it.made_by.clone());
     let from = last_missing_revision(spans.iter().map(|(span, _)| *span).collect());
     let origin = match backup.as_ref().is_some_and(|it| it.last >= from) {
-        true => PositionOrigin::Log,
-        false => PositionOrigin::Detached { from, is_requested: span.first > last },
+        true => ResumeSource::Log,
+        false => ResumeSource::Detached { from, is_requested: span.first > last },
     };
     let later_backup = backup.filter(|it| it.last >= last);
     if later_backup.is_some() && !can_continue(last) {
@@ -100,7 +100,7 @@ pub(super) async fn find_resume_position(
 }
 
 /// Returns the highest revision that is missing before or between the log files in `spans`, or 0 if none is missing.
-fn last_missing_revision(mut spans: Vec<LogSpan>) -> i64 {
+fn last_missing_revision(mut spans: Vec<LogFileRange>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);
     for span in spans {
@@ -121,10 +121,10 @@ pub(super) async fn newest_backup_revision(
     let listing = store.list_with_delimiter(Some(folder)).await;
     let listing = listing.map_err(|error| CatalogError::Read(folder.to_string(), error))?;
     let files: Vec<Path> = listing.objects.into_iter().map(|it| it.location).collect();
-    Ok(newest_backup(store, &files, history).await?.map(|it| it.last))
+    Ok(position_of_newest_backup(store, &files, history).await?.map(|it| it.last))
 }
 
-async fn newest_backup(
+async fn position_of_newest_backup(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
     history: HistoryId,
@@ -137,8 +137,7 @@ async fn newest_backup(
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
         let backup = stored.manifest;
         if backup.history == Some(history.to_string()) {
-            let position =
-                ResumePosition::new(backup.revision, backup.time, PositionOrigin::Backup);
+            let position = ResumePosition::new(backup.revision, backup.time, ResumeSource::Backup);
             return Ok(Some(ResumePosition { made_by: Some(backup.etcd_version), ..position }));
         }
     }
@@ -151,7 +150,7 @@ async fn read_revision_writes(
     revision: i64,
 ) -> Result<RevisionWrites, ArchiverError> {
     let unreadable = |failed| ArchiverError::Damaged(file.to_string(), failed);
-    let (mut lines, mut found) = (read_entries(read_chunks(store, file)), Vec::new());
+    let (mut lines, mut found) = (read_entries(stream_raw_file(store, file)), Vec::new());
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         if let LogEntry::Write(write) = line
             && write.kv.mod_revision == revision
@@ -165,38 +164,41 @@ async fn read_revision_writes(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::fixtures::{HISTORY, cluster_dir, manifest, memory_store, parse_job, put};
+    use crate::agent::fixtures::{
+        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+    };
 
     /// The position in a store with one backup and these log files, none of which can be read.
     async fn position_in_store(
         backup: i64,
         log: &[(i64, i64)],
-    ) -> Result<(i64, PositionOrigin), ArchiverError> {
+    ) -> Result<(i64, ResumeSource), ArchiverError> {
         let (store, until) = (memory_store(), Timestamp::UNIX_EPOCH);
         let file = cluster_dir().join("19700101T000000Z-1-b.json");
-        put(&store, &file, manifest("b", until, backup, HISTORY)).await;
+        put_text_file(&store, &file, manifest_json("b", until, backup, TEST_HISTORY_ID)).await;
         for &(first, last) in log {
-            let span = LogSpan { first, last, until };
-            put(&store, &span.file_path(&cluster_dir(), HISTORY), "x").await;
+            let span = LogFileRange { first, last, until };
+            put_text_file(&store, &span.file_path(&cluster_dir(), TEST_HISTORY_ID), "x").await;
         }
-        let job: FollowJob = parse_job("");
-        let found =
-            find_resume_position(&store, &job, HISTORY, |_| true).await?.expect("a position");
+        let job: ArchiveJob = parse_job("");
+        let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true)
+            .await?
+            .expect("a position");
         Ok((found.last, found.origin))
     }
 
     #[tokio::test]
     async fn a_log_after_a_gap_is_detached_until_a_backup_reaches_it() {
         let log = [(11, 20), (51, 50)];
-        let detached = PositionOrigin::Detached { from: 50, is_requested: true };
+        let detached = ResumeSource::Detached { from: 50, is_requested: true };
         assert_eq!(position_in_store(49, &log).await.expect("found"), (50, detached));
-        assert_eq!(position_in_store(50, &log).await.expect("found"), (50, PositionOrigin::Log));
+        assert_eq!(position_in_store(50, &log).await.expect("found"), (50, ResumeSource::Log));
     }
 
     #[tokio::test]
     async fn a_later_backup_replaces_an_unreadable_end_of_the_log() {
         let log = [(11, 20)];
         assert!(position_in_store(10, &log).await.expect_err("unreadable").needs_full_backup());
-        assert_eq!(position_in_store(25, &log).await.expect("found"), (25, PositionOrigin::Backup));
+        assert_eq!(position_in_store(25, &log).await.expect("found"), (25, ResumeSource::Backup));
     }
 }

@@ -13,9 +13,9 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use tracing::{info, warn};
 
 use crate::agent::{
-    FollowJob,
+    ArchiveJob,
     catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
-    log::{HistoryId, LogSpan},
+    log::{HistoryId, LogFileRange},
     manifest::MANIFEST_SUFFIX,
 };
 
@@ -24,9 +24,9 @@ const MAX_FAILED_DELETES: usize = 3;
 
 /// Deletes the change log files that are not needed to restore to any time in the last `job.log_hours` hours. That
 /// includes the whole log from before a restore or quorum recovery, once its last file is older than that.
-pub(super) async fn prune_log(
+pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
-    job: &FollowJob,
+    job: &ArchiveJob,
     current: HistoryId,
     now: Timestamp,
 ) {
@@ -57,7 +57,7 @@ pub(super) async fn prune_log(
 
 async fn expired_log_files(
     store: &Arc<dyn ObjectStore>,
-    job: &FollowJob,
+    job: &ArchiveJob,
     current: HistoryId,
     now: Timestamp,
 ) -> Result<Vec<Path>, CatalogError> {
@@ -66,7 +66,7 @@ async fn expired_log_files(
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
     let present: BTreeSet<&Path> = files.iter().collect();
-    let mut histories: BTreeMap<HistoryId, BackupCoverage> = BTreeMap::new();
+    let mut histories: BTreeMap<HistoryId, BackupsAndLogEnd> = BTreeMap::new();
     for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)) {
         // Only a backup whose snapshot exists can be the base of the log.
         let stored = read_manifest_if_valid(store, file).await?;
@@ -76,16 +76,17 @@ async fn expired_log_files(
             histories.entry(history).or_default().backups.push((backup.time, backup.revision));
         }
     }
-    for (history, span) in files.iter().filter_map(LogSpan::parse_path) {
+    for (history, span) in files.iter().filter_map(LogFileRange::parse_path) {
         let coverage = histories.entry(history).or_default();
         coverage.until = coverage.until.max(span.until);
     }
     let is_expired = |file: &Path| {
-        LogSpan::parse_path(file).is_some_and(|(history, span)| {
+        LogFileRange::parse_path(file).is_some_and(|(history, span)| {
             let coverage = histories.get(&history);
             // The current history has not ended, however long the archiver was down.
-            let is_over = |it: &BackupCoverage| history != current && it.until < oldest;
-            coverage.is_some_and(|it| is_over(it) || span.last <= it.base_revision(oldest))
+            let is_over = |it: &BackupsAndLogEnd| history != current && it.until < oldest;
+            coverage
+                .is_some_and(|it| is_over(it) || span.last <= it.base_backup_revision_at(oldest))
         })
     };
     Ok(files.into_iter().filter(is_expired).collect())
@@ -93,15 +94,15 @@ async fn expired_log_files(
 
 /// The full backups and the change log's end time for one `HistoryId`. Used to decide which log files have expired.
 #[derive(Default)]
-struct BackupCoverage {
+struct BackupsAndLogEnd {
     backups: Vec<(Timestamp, i64)>,
     /// The end time of the change log: the latest time up to which the log has every write.
     until: Timestamp,
 }
 
-impl BackupCoverage {
+impl BackupsAndLogEnd {
     /// Returns the revision of the newest backup taken by the time `oldest`, or else of the first backup, or else 0.
-    fn base_revision(&self, oldest: Timestamp) -> i64 {
+    fn base_backup_revision_at(&self, oldest: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= oldest).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)
     }
@@ -112,7 +113,9 @@ mod tests {
     use futures::TryStreamExt;
 
     use super::*;
-    use crate::agent::fixtures::{HISTORY, cluster_dir, manifest, memory_store, parse_job, put};
+    use crate::agent::fixtures::{
+        TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, parse_job, put_text_file,
+    };
 
     fn on_day(day: u32) -> Timestamp {
         format!("2026-12-{day:02}T06:00:00Z").parse().expect("a time")
@@ -121,14 +124,16 @@ mod tests {
     #[tokio::test]
     async fn log_files_outside_the_recovery_window_are_deleted() {
         let (store, folder) = (memory_store(), cluster_dir());
-        let (history, earlier) = (HistoryId { recoveries: 1, ..HISTORY }, HISTORY);
+        let (history, earlier) = (HistoryId { recoveries: 1, ..TEST_HISTORY_ID }, TEST_HISTORY_ID);
         for (day, revision, has_snapshot) in
             [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)]
         {
             let backup = folder.clone().join(format!("202612{day:02}T060000Z-{revision}-x.json"));
-            put(&store, &backup, manifest("b", on_day(day), revision, history)).await;
+            put_text_file(&store, &backup, manifest_json("b", on_day(day), revision, history))
+                .await;
             if has_snapshot {
-                put(&store, &Path::from(backup.as_ref().replace(".json", ".db")), "x").await;
+                put_text_file(&store, &Path::from(backup.as_ref().replace(".json", ".db")), "x")
+                    .await;
             }
         }
         let files = [
@@ -140,15 +145,15 @@ mod tests {
             (history, 26, 30, 19, false),
         ];
         for (history, first, last, day, _) in files {
-            let file = LogSpan { first, last, until: on_day(day) }.file_path(&folder, history);
-            put(&store, &file, "x").await;
+            let file = LogFileRange { first, last, until: on_day(day) }.file_path(&folder, history);
+            put_text_file(&store, &file, "x").await;
         }
-        prune_log(&store, &parse_job("--log-hours 168"), history, on_day(20)).await;
+        prune_change_log(&store, &parse_job("--log-hours 168"), history, on_day(20)).await;
         let left: Vec<_> = store.list(None).try_collect().await.expect("a list");
         let left: Vec<Path> = left.into_iter().map(|it| it.location).collect();
-        assert_eq!(left.iter().filter(|it| LogSpan::parse_path(it).is_none()).count(), 7);
+        assert_eq!(left.iter().filter(|it| LogFileRange::parse_path(it).is_none()).count(), 7);
         for (history, first, last, day, is_expired) in files {
-            let file = LogSpan { first, last, until: on_day(day) }.file_path(&folder, history);
+            let file = LogFileRange { first, last, until: on_day(day) }.file_path(&folder, history);
             assert_eq!(left.contains(&file), !is_expired, "{file}");
         }
     }

@@ -2,28 +2,32 @@
 
 use object_store::path::Path;
 
-use super::LogSpan;
+use super::LogFileRange;
 
-pub(in super::super) type LogFileEntry = (LogSpan, Path);
+pub(in super::super) type LogFileRangeAndPath = (LogFileRange, Path);
 
 /// A sequence of log files without missing revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) struct LogChain {
-    pub(in super::super) files: Vec<LogFileEntry>,
+    pub(in super::super) files: Vec<LogFileRangeAndPath>,
     /// The last revision that the files reach.
     pub(in super::super) last: i64,
 }
 
 /// Selects the log files to replay from revision `after + 1` to revision `to`. Stops early if a revision is missing.
 /// `files` must be sorted by first revision.
-pub(in super::super) fn build_log_chain(files: &[LogFileEntry], after: i64, to: i64) -> LogChain {
-    let (mut found, mut last): (Vec<LogFileEntry>, i64) = (Vec::new(), after);
-    let mut best: Option<&LogFileEntry> = None;
+pub(in super::super) fn build_log_chain(
+    files: &[LogFileRangeAndPath],
+    after: i64,
+    to: i64,
+) -> LogChain {
+    let (mut found, mut last): (Vec<LogFileRangeAndPath>, i64) = (Vec::new(), after);
+    let mut best: Option<&LogFileRangeAndPath> = None;
     for file in files {
         let (span, _) = file;
         if span.first > last + 1 {
             // Of the files that continue from `last`, take the one that reaches furthest.
-            last = extend_chain(&mut found, best.take(), last);
+            last = push_file_to_chain(&mut found, best.take(), last);
         }
         if last >= to {
             return LogChain { files: found, last: to };
@@ -35,11 +39,15 @@ pub(in super::super) fn build_log_chain(files: &[LogFileEntry], after: i64, to: 
             best = Some(file);
         }
     }
-    last = extend_chain(&mut found, best, last);
+    last = push_file_to_chain(&mut found, best, last);
     LogChain { files: found, last: last.min(to) }
 }
 
-fn extend_chain(found: &mut Vec<LogFileEntry>, file: Option<&LogFileEntry>, last: i64) -> i64 {
+fn push_file_to_chain(
+    found: &mut Vec<LogFileRangeAndPath>,
+    file: Option<&LogFileRangeAndPath>,
+    last: i64,
+) -> i64 {
     let Some(file) = file else { return last };
     found.push(file.clone());
     file.0.last
@@ -53,8 +61,9 @@ mod tests {
 
     fn chained_ranges(files: &[(i64, i64)], after: i64, to: i64) -> (Vec<(i64, i64)>, i64) {
         let until = Timestamp::UNIX_EPOCH;
-        let file = |&(first, last): &(i64, i64)| (LogSpan { first, last, until }, Path::from("x"));
-        let files: Vec<LogFileEntry> = files.iter().map(file).collect();
+        let file =
+            |&(first, last): &(i64, i64)| (LogFileRange { first, last, until }, Path::from("x"));
+        let files: Vec<LogFileRangeAndPath> = files.iter().map(file).collect();
         let LogChain { files, last } = build_log_chain(&files, after, to);
         (files.iter().map(|(it, _)| (it.first, it.last)).collect(), last)
     }

@@ -30,18 +30,18 @@ impl RevisionFingerprint {
     }
 
     /// Turns the unencrypted log file's path `plain` into the encrypted file's path, which includes this fingerprint.
-    pub(in super::super) fn encrypted_path(self, plain: &Path) -> Path {
+    pub(in super::super) fn encrypted_log_file_path(self, plain: &Path) -> Path {
         let suffix = format!("-{:08x}{LOG_FILE_SUFFIX}{ENCRYPTED_SUFFIX}", self.0);
         replace_suffix(plain, LOG_FILE_SUFFIX, &suffix)
     }
 
     /// Parses the fingerprint from an encrypted log file's path. Returns `None` for any other file.
     pub(in super::super) fn from_path(file: &Path) -> Option<Self> {
-        Some(Self::split_file_name(file.filename()?)?.1)
+        Some(Self::split_off_fingerprint(file.filename()?)?.1)
     }
 
     /// Splits an encrypted log file's name into `FIRST-LAST-UNTIL` and the fingerprint.
-    pub(super) fn split_file_name(name: &str) -> Option<(&str, Self)> {
+    pub(super) fn split_off_fingerprint(name: &str) -> Option<(&str, Self)> {
         let (span, own) =
             name.strip_suffix(ENCRYPTED_SUFFIX)?.strip_suffix(LOG_FILE_SUFFIX)?.rsplit_once('-')?;
         Some((span, Self(u32::from_str_radix(own, 16).ok()?)))
@@ -50,7 +50,7 @@ impl RevisionFingerprint {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::LogSpan, *};
+    use super::{super::LogFileRange, *};
     use crate::database::KeyValue;
 
     fn put(version: i64, value: &'static str) -> WriteEvent {
@@ -72,9 +72,9 @@ mod tests {
     #[test]
     fn encrypted_file_name_encodes_the_same_span() {
         let plain = Path::from("u/log/c1-0/7-9-20261220T100300Z.jsonl.zst");
-        let file = RevisionFingerprint(0xab).encrypted_path(&plain);
+        let file = RevisionFingerprint(0xab).encrypted_log_file_path(&plain);
         assert_eq!(file.filename(), Some("7-9-20261220T100300Z-000000ab.jsonl.zst.age"));
-        let span = |file: &Path| LogSpan::parse_path(file).expect("a span");
+        let span = |file: &Path| LogFileRange::parse_path(file).expect("a span");
         assert_eq!(span(&file), span(&plain));
         assert_eq!(RevisionFingerprint::from_path(&file), Some(RevisionFingerprint(0xab)));
         assert_eq!(RevisionFingerprint::from_path(&plain), None);

@@ -22,7 +22,7 @@ use jiff::{
 };
 use object_store::path::Path;
 
-pub(super) use chain::{LogChain, LogFileEntry, build_log_chain};
+pub(super) use chain::{LogChain, LogFileRangeAndPath, build_log_chain};
 pub(super) use fingerprint::RevisionFingerprint;
 pub(super) use line::LogEntry;
 pub(super) use read::{LogReadError, read_entries};
@@ -68,7 +68,7 @@ impl FromStr for HistoryId {
 
 /// The revision range and end time of a log file, as encoded in its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct LogSpan {
+pub(super) struct LogFileRange {
     pub(super) first: i64,
     /// The last revision in the file, or `first - 1` if it has no writes.
     pub(super) last: i64,
@@ -76,7 +76,7 @@ pub(super) struct LogSpan {
     pub(super) until: Timestamp,
 }
 
-impl LogSpan {
+impl LogFileRange {
     pub(super) fn file_path(&self, cluster: &Path, history: HistoryId) -> Path {
         let Self { first, last, until } = self;
         let until = until.to_zoned(TimeZone::UTC).strftime(FILE_TIME_FORMAT);
@@ -84,7 +84,7 @@ impl LogSpan {
         cluster.clone().join(LOG_DIR).join(history.to_string()).join(name)
     }
 
-    /// Parses the `HistoryId` and `LogSpan` from a log file's path. Returns `None` for any other file.
+    /// Parses the `HistoryId` and `LogFileRange` from a log file's path. Returns `None` for any other file.
     pub(super) fn parse_path(file: &Path) -> Option<(HistoryId, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;
@@ -92,7 +92,7 @@ impl LogSpan {
         if parts.pop()?.as_ref() != LOG_DIR {
             return None;
         }
-        let encrypted = || Some(RevisionFingerprint::split_file_name(name.as_ref())?.0);
+        let encrypted = || Some(RevisionFingerprint::split_off_fingerprint(name.as_ref())?.0);
         let mut fields = name.as_ref().strip_suffix(LOG_FILE_SUFFIX).or_else(encrypted)?.split('-');
         let (first, last) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
         let until = strtime::parse(FILE_TIME_FORMAT, fields.next()?).ok()?.to_datetime().ok()?;
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn log_file_name_encodes_history_and_span() {
         let until = "2026-12-20T10:03:00Z".parse().expect("a time");
-        let span = LogSpan { first: 812, last: 901, until };
+        let span = LogFileRange { first: 812, last: 901, until };
         let history = HistoryId { cluster: 0xcdf8_181e_3277_8e48, recoveries: 1 };
         let file = span.file_path(&Path::from("prod/shop/demo/u"), history);
         let numbers = "0000000000000000812-0000000000000000901";
@@ -117,7 +117,7 @@ mod tests {
             file.as_ref(),
             format!("prod/shop/demo/u/log/cdf8181e32778e48-1/{numbers}-20261220T100300Z.jsonl.zst")
         );
-        assert_eq!(LogSpan::parse_path(&file), Some((history, span)));
+        assert_eq!(LogFileRange::parse_path(&file), Some((history, span)));
         for other in [
             "prod/shop/demo/u/20261220T060000Z-0000000000000000042-3e23e816.json",
             "log/cdf8181e32778e48-1/7-5-20261220T100300Z.jsonl.zst",
@@ -126,7 +126,7 @@ mod tests {
             "cdf8181e32778e48-1/7-9-20261220T100300Z.jsonl.zst",
         ] {
             let file = Path::parse(other).expect("a path");
-            assert_eq!(LogSpan::parse_path(&file), None, "{other}");
+            assert_eq!(LogFileRange::parse_path(&file), None, "{other}");
         }
     }
 }

@@ -97,7 +97,7 @@ mod tests {
     async fn log_file_round_trips_and_corruption_is_detected() {
         let now: Timestamp = "2026-12-20T10:03:00Z".parse().expect("a time");
         let later = now + SECOND;
-        let mut file = LogFileBuilder::starting_after(6, now).expect("memory");
+        let mut file = LogFileBuilder::new_after_revision(6, now).expect("memory");
         assert!(file.is_empty());
         // One value is larger than a decompression chunk, and one is incompressible.
         let mut random = fastrand::Rng::with_seed(1);

@@ -12,7 +12,7 @@ use object_store::{ObjectStore, path::Path};
 
 use super::{LogEntry, read_entries};
 use crate::{
-    agent::packing::read_chunks,
+    agent::packing::stream_raw_file,
     database::{Lease, ReplayEntry},
 };
 
@@ -32,11 +32,11 @@ pub(in super::super) fn replay_log(
 ) -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>> {
     let (store, files) = (Arc::clone(store), files.to_vec());
     let steps = stream::iter(files).flat_map(move |file| {
-        let lines = read_entries(read_chunks(&store, &file)).map(ReplayInput::Line);
+        let lines = read_entries(stream_raw_file(&store, &file)).map(ReplayInput::Line);
         stream::iter([ReplayInput::File(file)]).chain(lines)
     });
     let mut cursor = ReplayCursor { file: Path::default(), last: after, writes: 0 };
-    let rows = steps.map(move |step| cursor.advance(step));
+    let rows = steps.map(move |step| cursor.process_input(step));
     rows.try_filter_map(|row| std::future::ready(Ok(row))).map_err(Into::into).boxed()
 }
 
@@ -54,7 +54,7 @@ struct ReplayCursor {
 }
 
 impl ReplayCursor {
-    fn advance(&mut self, step: ReplayInput) -> Result<Option<ReplayEntry>, ReplayError> {
+    fn process_input(&mut self, step: ReplayInput) -> Result<Option<ReplayEntry>, ReplayError> {
         let name = |file: &Path| file.filename().unwrap_or_default().to_owned();
         let line = match step {
             ReplayInput::File(file) => {
@@ -97,7 +97,7 @@ mod tests {
     /// Stores a log file with two writes for each revision from `first` to `last`.
     async fn store_log_file(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> Path {
         let now = Timestamp::UNIX_EPOCH;
-        let mut file = LogFileBuilder::starting_after(first - 1, now).expect("memory");
+        let mut file = LogFileBuilder::new_after_revision(first - 1, now).expect("memory");
         for mod_revision in first..=last {
             let write = |key: &'static str| {
                 let kv = KeyValue { key: key.into(), mod_revision, ..KeyValue::default() };

@@ -7,13 +7,13 @@ use std::io::{self, Write as _};
 use jiff::{SignedDuration, Timestamp};
 use zstd::stream::write::Encoder;
 
-use super::{LogEntry, LogSpan};
+use super::{LogEntry, LogFileRange};
 use crate::{agent::packing::zstd_encoder, database::WriteEvent};
 
 /// A log file is uploaded ahead of schedule once it reaches this compressed size, to limit memory use.
 const MAX_LOG_FILE_BYTES: usize = 16 << 20;
 /// How often a timestamp line is added to the log file while the cluster is receiving writes.
-const TIMESTAMP_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
+const TIMESTAMP_LINE_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 
 pub(in super::super) struct LogFileBuilder {
     packed: Encoder<'static, Vec<u8>>,
@@ -28,7 +28,7 @@ pub(in super::super) struct LogFileBuilder {
 
 impl LogFileBuilder {
     /// Starts a log file at revision `last + 1`. Its first line records that revision `last` had arrived by `now`.
-    pub(in super::super) fn starting_after(last: i64, now: Timestamp) -> io::Result<Self> {
+    pub(in super::super) fn new_after_revision(last: i64, now: Timestamp) -> io::Result<Self> {
         let packed = zstd_encoder()?;
         let mut file =
             Self { packed, line: Vec::new(), first: last + 1, last, dated: now, received: None };
@@ -59,7 +59,7 @@ impl LogFileBuilder {
         writes: Vec<WriteEvent>,
         now: Timestamp,
     ) -> io::Result<()> {
-        if now.duration_since(self.dated) >= TIMESTAMP_INTERVAL {
+        if now.duration_since(self.dated) >= TIMESTAMP_LINE_INTERVAL {
             self.append_timestamp(now)?;
         }
         for write in writes {
@@ -76,9 +76,9 @@ impl LogFileBuilder {
         mut self,
         until: Timestamp,
         now: Timestamp,
-    ) -> io::Result<(LogSpan, Vec<u8>)> {
+    ) -> io::Result<(LogFileRange, Vec<u8>)> {
         self.append_timestamp(now)?;
-        let span = LogSpan { first: self.first, last: self.last, until };
+        let span = LogFileRange { first: self.first, last: self.last, until };
         Ok((span, self.packed.finish()?))
     }
 
@@ -113,7 +113,7 @@ mod tests {
 
     /// Returns the time that a restore assigns to each write: the first timestamp after it in the file.
     fn assigned_write_times(arrivals: &[i64], end: i64) -> Vec<i64> {
-        let mut file = LogFileBuilder::starting_after(1, at_millisecond(0)).expect("a file");
+        let mut file = LogFileBuilder::new_after_revision(1, at_millisecond(0)).expect("a file");
         for (revision, arrival) in (2..).zip(arrivals) {
             let kv = KeyValue { mod_revision: revision, ..KeyValue::default() };
             let write = WriteEvent { is_deletion: false, kv };

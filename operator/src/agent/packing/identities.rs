@@ -7,7 +7,7 @@ use object_store::{ObjectStoreExt, path::Path};
 
 use crate::{
     agent::DirectoryOpener,
-    api::{SECRET_KEY_PREFIX, has_secret_key},
+    api::{SECRET_KEY_PREFIX, contains_age_secret_key},
 };
 
 /// The maximum size of a file in a key directory. Larger files are skipped.
@@ -55,13 +55,13 @@ pub enum DecryptionKeyError {
 }
 
 #[derive(Default)]
-pub(in super::super) struct Identities {
+pub(in super::super) struct DecryptionKeys {
     keys: Vec<Box<dyn age::Identity + Send + Sync>>,
     are_named: bool,
     misspelt: Option<DecryptionKeyError>,
 }
 
-impl Identities {
+impl DecryptionKeys {
     /// Loads the keys from `paths`, each of which is a key file or a directory of key files.
     pub(in super::super) async fn load(
         paths: &[String],
@@ -69,7 +69,7 @@ impl Identities {
     ) -> Result<Self, KeyFileError> {
         let mut found = Self { are_named: !paths.is_empty(), ..Self::default() };
         for path in paths {
-            if has_secret_key(path) {
+            if contains_age_secret_key(path) {
                 return Err(KeyFileError::Pasted);
             }
             let read = found.load_path(path, folders).await;
@@ -128,7 +128,7 @@ impl Identities {
         self.keys.iter().map(|it| it.as_ref() as &dyn age::Identity)
     }
 
-    pub(super) fn no_match_reason(&self) -> DecryptionKeyError {
+    pub(super) fn decryption_failure_reason(&self) -> DecryptionKeyError {
         match &self.misspelt {
             Some(misspelt) => misspelt.clone(),
             None if !self.are_named => DecryptionKeyError::NotNamed,

@@ -7,10 +7,10 @@ mod identities;
 mod pack;
 mod unpack;
 
-pub(super) use identities::{DecryptionKeyError, Identities, KeyFileError};
-pub(super) use pack::{Packer, Recipients, zstd_encoder};
+pub(super) use identities::{DecryptionKeyError, DecryptionKeys, KeyFileError};
+pub(super) use pack::{CompressingEncryptor, Recipients, zstd_encoder};
 pub(super) use unpack::{
-    ChunkStream, UnpackError, decompress_stream, decrypt_stream, read_chunks, unpack_stream,
+    ChunkStream, UnpackError, decompress_stream, decrypt_stream, stream_raw_file, unpack_stream,
 };
 
 #[cfg(test)]

@@ -46,13 +46,13 @@ impl Recipients {
 }
 
 /// Compresses and encrypts a file chunk by chunk. Both steps are optional.
-pub(in super::super) struct Packer {
+pub(in super::super) struct CompressingEncryptor {
     compressor: Option<Encoder<'static, Vec<u8>>>,
     encryptor: Option<StreamWriter<SharedBuffer>>,
     packed: SharedBuffer,
 }
 
-impl Packer {
+impl CompressingEncryptor {
     pub(in super::super) fn new(
         compresses: bool,
         recipients: Option<&Recipients>,
@@ -71,22 +71,22 @@ impl Packer {
             Some(compressor) => {
                 compressor.write_all(chunk)?;
                 let compressed = mem::take(compressor.get_mut());
-                self.write_output(&compressed)?;
+                self.write_to_encryptor_or_buffer(&compressed)?;
             }
-            None => self.write_output(chunk)?,
+            None => self.write_to_encryptor_or_buffer(chunk)?,
         }
         Ok(self.packed.take())
     }
 
     pub(in super::super) fn finish(mut self) -> io::Result<Vec<u8>> {
         if let Some(compressor) = self.compressor.take() {
-            self.write_output(&compressor.finish()?)?;
+            self.write_to_encryptor_or_buffer(&compressor.finish()?)?;
         }
         self.encryptor.map(StreamWriter::finish).transpose()?;
         Ok(self.packed.take())
     }
 
-    fn write_output(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_to_encryptor_or_buffer(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.encryptor {
             Some(encryptor) => encryptor.write_all(bytes),
             None => self.packed.write_all(bytes),

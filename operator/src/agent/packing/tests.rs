@@ -14,8 +14,8 @@ fn generate_key_pair() -> (String, String) {
     (key.to_public().to_string(), key.to_string().expose_secret().to_owned())
 }
 
-fn identities_from_file(file: impl AsRef<[u8]>) -> Identities {
-    let mut keys = Identities::default();
+fn identities_from_file(file: impl AsRef<[u8]>) -> DecryptionKeys {
+    let mut keys = DecryptionKeys::default();
     keys.add_keys_from_file("key.txt", file.as_ref());
     keys
 }
@@ -27,7 +27,7 @@ fn random_bytes(length: usize) -> Vec<u8> {
 
 fn pack(content: &[u8], compresses: bool, public: &[String]) -> Vec<u8> {
     let recipients = Recipients::parse(public).unwrap();
-    let mut packer = Packer::new(compresses, recipients.as_ref()).unwrap();
+    let mut packer = CompressingEncryptor::new(compresses, recipients.as_ref()).unwrap();
     let streamed: Vec<u8> =
         content.chunks(5000).flat_map(|it| packer.pack_chunk(it).unwrap()).collect();
     let rest = packer.finish().unwrap();
@@ -42,7 +42,7 @@ fn chunked_stream(file: &[u8]) -> ChunkStream {
     stream::iter(pieces).map(Ok).boxed()
 }
 
-async fn unpack(file: ChunkStream, keys: &Identities) -> Result<Vec<u8>, UnpackError> {
+async fn unpack(file: ChunkStream, keys: &DecryptionKeys) -> Result<Vec<u8>, UnpackError> {
     Ok(unpack_stream(file, keys).await?.try_collect::<Vec<_>>().await?.concat())
 }
 
@@ -110,7 +110,7 @@ async fn decryption_error_explains_why_no_key_matches() {
     let commented_out = format!("# {secret}\n{}", generate_key_pair().1);
     let malformed = DecryptionKeyError::Misspelt { file: "key.txt".into(), line: 2 };
     for (keys, why) in [
-        (Identities::default(), DecryptionKeyError::NotNamed),
+        (DecryptionKeys::default(), DecryptionKeyError::NotNamed),
         (identities_from_file(public), DecryptionKeyError::NoKey),
         (identities_from_file(commented_out), DecryptionKeyError::OtherKey),
         (identities_from_file(format!("\n{}", &secret[..70])), malformed),
@@ -128,7 +128,7 @@ async fn identity_argument_accepts_files_and_directories_but_not_keys() {
         std::fs::write(format!("{folder}/{name}"), generate_key_pair().1).unwrap();
     }
     let read = async |path: String| {
-        Identities::load(&[path], &open_directory).await.map(|it| it.iter_keys().count())
+        DecryptionKeys::load(&[path], &open_directory).await.map(|it| it.iter_keys().count())
     };
     for (below, found) in [("", 2), ("/", 2), ("/Schlüssel (alt).txt", 1)] {
         assert_eq!(read(format!("{folder}{below}")).await.unwrap(), found, "{below}");

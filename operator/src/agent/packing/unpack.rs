@@ -13,7 +13,7 @@ use futures::{
 use object_store::{ObjectStore, path::Path};
 use zstd::stream::raw::{Decoder, Operation};
 
-use super::{DecryptionKeyError, Identities};
+use super::{DecryptionKeyError, DecryptionKeys};
 use crate::agent::retry;
 
 /// The number of bytes unpacked at a time, equal to the chunk size of `age`.
@@ -48,24 +48,25 @@ impl From<io::Error> for UnpackError {
 pub(in super::super) type ChunkStream = BoxStream<'static, Result<Bytes, UnpackError>>;
 
 /// Streams a file from the store without decrypting or decompressing it.
-pub(in super::super) fn read_chunks(store: &Arc<dyn ObjectStore>, file: &Path) -> ChunkStream {
+pub(in super::super) fn stream_raw_file(store: &Arc<dyn ObjectStore>, file: &Path) -> ChunkStream {
     retry::read_resumable(store, file).err_into().boxed()
 }
 
 /// Decrypts `file` if it is encrypted, then decompresses it if it is compressed.
 pub(in super::super) async fn unpack_stream(
     file: ChunkStream,
-    keys: &Identities,
+    keys: &DecryptionKeys,
 ) -> Result<ChunkStream, UnpackError> {
-    let (is_compressed, file) = peek_magic(decrypt_stream(file, keys).await?, ZSTD_MAGIC).await?;
+    let (is_compressed, file) =
+        stream_starts_with(decrypt_stream(file, keys).await?, ZSTD_MAGIC).await?;
     if is_compressed { decompress_stream(file) } else { Ok(file) }
 }
 
 pub(in super::super) async fn decrypt_stream(
     file: ChunkStream,
-    keys: &Identities,
+    keys: &DecryptionKeys,
 ) -> Result<ChunkStream, UnpackError> {
-    let (is_encrypted, file) = peek_magic(file, AGE_MAGIC).await?;
+    let (is_encrypted, file) = stream_starts_with(file, AGE_MAGIC).await?;
     if !is_encrypted {
         return Ok(file);
     }
@@ -73,7 +74,7 @@ pub(in super::super) async fn decrypt_stream(
     let header = Decryptor::new_async_buffered(file.into_async_read()).boxed().await;
     let reader =
         header.and_then(|it| it.decrypt_async(keys.iter_keys())).map_err(|why| match why {
-            DecryptError::NoMatchingKeys => UnpackError::Locked(keys.no_match_reason()),
+            DecryptError::NoMatchingKeys => UnpackError::Locked(keys.decryption_failure_reason()),
             DecryptError::Io(error) => error.into(),
             other => UnpackError::Damaged(io::Error::other(other)),
         })?;
@@ -87,7 +88,10 @@ pub(in super::super) async fn decrypt_stream(
 }
 
 /// Returns whether `file` starts with `magic`, and a stream of the complete file.
-async fn peek_magic(file: ChunkStream, magic: &[u8]) -> Result<(bool, ChunkStream), UnpackError> {
+async fn stream_starts_with(
+    file: ChunkStream,
+    magic: &[u8],
+) -> Result<(bool, ChunkStream), UnpackError> {
     // `age` polls the stream again after it has ended.
     let mut file: ChunkStream = file.fuse().boxed();
     let mut seen: Vec<Bytes> = Vec::new();

@@ -30,7 +30,7 @@ use object_store::client::HttpRequest;
 use tokio::net::TcpStream;
 use tower::{BoxError, Service, ServiceExt};
 
-use crate::api::STORE_PROXY;
+use crate::api::STORE_PROXY_ENV_VAR;
 
 /// The environment variables that configure proxies. Their lowercase forms are accepted too.
 const PROXY_ENV_VARS: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY"];
@@ -45,10 +45,10 @@ pub fn proxy_variables(
 ) -> BTreeMap<String, String> {
     let of_proxies = |name: &str| PROXY_ENV_VARS.iter().any(|it| name.eq_ignore_ascii_case(it));
     let named = all.into_iter().filter(|(name, _)| of_proxies(name));
-    named.map(|(name, value)| (name, without_password(value))).collect()
+    named.map(|(name, value)| (name, strip_proxy_credentials(value))).collect()
 }
 
-fn without_password(proxy: String) -> String {
+fn strip_proxy_credentials(proxy: String) -> String {
     match proxy.rsplit_once('@') {
         Some((before, host)) => match before.split_once("://") {
             Some((scheme, _)) => format!("{scheme}://{host}"),
@@ -79,7 +79,7 @@ impl ProxyRules {
             }
             Ok(value)
         };
-        let of_store = proxy(STORE_PROXY)?;
+        let of_store = proxy(STORE_PROXY_ENV_VAR)?;
         let rules = Matcher::builder();
         let rules = if of_store.is_empty() {
             let direct = format!("{},{EKS_POD_IDENTITY_HOSTS}", value("NO_PROXY"));
@@ -201,7 +201,7 @@ impl StoreConnection {
         Self { stream, is_forwarded: false }
     }
 
-    fn pinned_stream(self: Pin<&mut Self>) -> Pin<&mut MaybeTlsStream> {
+    fn inner_stream_pinned(self: Pin<&mut Self>) -> Pin<&mut MaybeTlsStream> {
         Pin::new(&mut self.get_mut().stream)
     }
 }
@@ -218,7 +218,7 @@ impl Read for StoreConnection {
         context: &mut Context<'_>,
         buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        self.pinned_stream().poll_read(context, buffer)
+        self.inner_stream_pinned().poll_read(context, buffer)
     }
 }
 
@@ -228,15 +228,15 @@ impl Write for StoreConnection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.pinned_stream().poll_write(context, bytes)
+        self.inner_stream_pinned().poll_write(context, bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.pinned_stream().poll_flush(context)
+        self.inner_stream_pinned().poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.pinned_stream().poll_shutdown(context)
+        self.inner_stream_pinned().poll_shutdown(context)
     }
 }
 

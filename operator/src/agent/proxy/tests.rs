@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::*;
-use crate::{agent::production_http_client, error::error_chain};
+use crate::{agent::production_http_client, error::error_chain_to_string};
 
 fn env_vars<const N: usize>(set: [(&str, &str); N]) -> BTreeMap<String, String> {
     set.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
@@ -31,10 +31,11 @@ async fn spawn_fake_proxy(response: &'static str) -> (String, JoinHandle<String>
 }
 
 async fn http_get(url: &str, variables: &BTreeMap<String, String>) -> Result<u16, String> {
-    let client = production_http_client(variables).map_err(|failure| error_chain(&failure))?;
+    let client =
+        production_http_client(variables).map_err(|failure| error_chain_to_string(&failure))?;
     let request = Request::get(url).body(Bytes::new().into()).unwrap();
     let response = client.execute(request).await;
-    response.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
+    response.map(|it| it.status().as_u16()).map_err(|failure| error_chain_to_string(&failure))
 }
 
 const OK_RESPONSE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
@@ -76,7 +77,7 @@ async fn no_proxy_hosts_are_reached_directly() {
 async fn store_proxy_overrides_the_operators_proxies() {
     let (address, received) = spawn_fake_proxy(OK_RESPONSE).await;
     let vars = env_vars([
-        (STORE_PROXY, &address),
+        (STORE_PROXY_ENV_VAR, &address),
         ("HTTP_PROXY", "http://127.0.0.1:1"),
         ("NO_PROXY", "*"),
     ]);
@@ -117,7 +118,7 @@ fn pods_get_proxy_variables_without_passwords() {
 
 #[test]
 fn eks_pod_identity_bypasses_every_proxy() {
-    for name in [STORE_PROXY, "HTTP_PROXY", "ALL_PROXY"] {
+    for name in [STORE_PROXY_ENV_VAR, "HTTP_PROXY", "ALL_PROXY"] {
         let proxies = ProxyRules::new(&env_vars([(name, "http://proxy:3128")])).unwrap();
         let is_direct = |url: &'static str| proxies.0.intercept(&Uri::from_static(url)).is_none();
         assert!(is_direct("http://169.254.170.23/v1/credentials"), "{name}");

@@ -26,10 +26,10 @@ use super::{
 };
 use crate::{
     api::{
-        AzureStore, GcsStore, S3Store, STORE_TOKEN_FILE, ServerSideEncryption, Store,
+        AzureStore, GcsStore, S3Store, STORE_TOKEN_FILE_ENV_VAR, ServerSideEncryption, Store,
         google_audiences,
     },
-    error::error_chain,
+    error::error_chain_to_string,
 };
 
 /// An error while opening a backup store.
@@ -103,7 +103,7 @@ pub(super) async fn open_with_retry_timeout(
         return Err(StoreError::None);
     };
     let Some(Err(error)) = opened.list(Some(folder)).next().await else { return Ok(opened) };
-    let message = error_chain(&error);
+    let message = error_chain_to_string(&error);
     if is_access_denied(&error) {
         // Credentials that can write but not list are enough for most backups; restores can use other credentials.
         Ok(opened)
@@ -116,7 +116,7 @@ pub(super) async fn open_with_retry_timeout(
 
 /// Whether the store rejected a request with HTTP 403.
 pub(super) fn is_access_denied(error: &object_store::Error) -> bool {
-    mentions_access_denied(&error_chain(error))
+    mentions_access_denied(&error_chain_to_string(error))
 }
 
 /// Whether an error message contains HTTP status 403.
@@ -266,7 +266,8 @@ async fn open_gcs_store(
         .with_retry(retry.clone());
     let built = if store.service_account_name.is_some() {
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
-        let (Some(provider), Ok(token)) = (provider, required_env_var(context, STORE_TOKEN_FILE))
+        let (Some(provider), Ok(token)) =
+            (provider, required_env_var(context, STORE_TOKEN_FILE_ENV_VAR))
         else {
             return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider"));
         };

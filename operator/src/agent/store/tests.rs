@@ -167,7 +167,7 @@ async fn failed_listing_rejects_the_store_unless_access_is_denied() {
     let refused = async |status, body| {
         let (store, _) =
             open_fake_s3(json!({"endpoint": "http://minio/backups"}), (status, body)).await;
-        store.map(drop).map_err(|failed| error_chain(&failed))
+        store.map(drop).map_err(|failed| error_chain_to_string(&failed))
     };
     let missing = refused(StatusCode::NOT_FOUND, "<Error><Code>NoSuchKey</Code></Error>").await;
     let missing = missing.unwrap_err();

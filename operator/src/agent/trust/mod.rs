@@ -23,7 +23,7 @@ use super::http_error::HttpClientError;
 use crate::tls::read_bundle;
 
 /// Builds a TLS client configuration that trusts the certificates in `ca_file` in addition to the default root CAs.
-pub(super) fn client_config(ca_file: &[u8]) -> Result<ClientConfig, HttpClientError> {
+pub(super) fn store_tls_client_config(ca_file: &[u8]) -> Result<ClientConfig, HttpClientError> {
     let mut roots = RootCertStore::from_iter(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     let trusted = read_bundle(ca_file).map_err(|_| HttpClientError::NoAuthority)?;

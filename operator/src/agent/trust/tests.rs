@@ -13,7 +13,9 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::{agent::production_http_client, api::STORE_CA_FILE, error::error_chain};
+use crate::{
+    agent::production_http_client, api::STORE_CA_FILE_ENV_VAR, error::error_chain_to_string,
+};
 
 type CertificateAndKey = (rcgen::Certificate, KeyPair);
 
@@ -69,11 +71,12 @@ async fn get_with_ca(url: &str, file: Option<&[u8]>) -> Result<u16, String> {
         fs::write(&path, file).expect("a file");
     }
     let path = path.to_str().expect("a path").to_owned();
-    let variables = BTreeMap::from([(STORE_CA_FILE.to_owned(), path)]);
-    let client = production_http_client(&variables).map_err(|failure| error_chain(&failure))?;
+    let variables = BTreeMap::from([(STORE_CA_FILE_ENV_VAR.to_owned(), path)]);
+    let client =
+        production_http_client(&variables).map_err(|failure| error_chain_to_string(&failure))?;
     let request = Request::get(url).body(Bytes::new().into()).expect("a URL");
     let response = client.execute(request).await;
-    response.map(|it| it.status().as_u16()).map_err(|failure| error_chain(&failure))
+    response.map(|it| it.status().as_u16()).map_err(|failure| error_chain_to_string(&failure))
 }
 
 #[tokio::test]

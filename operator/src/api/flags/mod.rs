@@ -40,8 +40,8 @@ use FlagType::{
     Switch, Text, Tls, TokenProvider,
 };
 
-const GO_INT: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
-const GO_UINT32: FlagType = NumberUpTo(u32::MAX as u64);
+const GO_INT_FLAG_TYPE: FlagType = NumberUpTo(i64::MAX.unsigned_abs());
+const GO_UINT32_FLAG_TYPE: FlagType = NumberUpTo(u32::MAX as u64);
 
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
@@ -62,19 +62,19 @@ const SUPPORTED_FLAGS: [(&str, FlagType, NameInEtcd35); 41] = [
     ("auth-token", TokenProvider, Same),
     ("auth-token-ttl", Number, Same),
     ("backend-batch-interval", Duration, Same),
-    ("backend-batch-limit", GO_INT, Same),
+    ("backend-batch-limit", GO_INT_FLAG_TYPE, Same),
     ("backend-bbolt-freelist-type", Text, Same),
     ("bcrypt-cost", Number, Same),
     ("bootstrap-defrag-threshold-megabytes", Number, Experimental),
     ("cipher-suites", CipherSuites, Same),
     ("compact-hash-check-time", DurationAbove0, Experimental),
-    ("compaction-batch-limit", GO_INT, Experimental),
+    ("compaction-batch-limit", GO_INT_FLAG_TYPE, Experimental),
     ("compaction-sleep-interval", Duration, Experimental),
     ("corrupt-check-time", Duration, Experimental),
     ("cors", Origins, Same),
     ("distributed-tracing-address", Text, Experimental),
     ("distributed-tracing-instance-id", Text, Experimental),
-    ("distributed-tracing-sampling-rate", GO_INT, Experimental),
+    ("distributed-tracing-sampling-rate", GO_INT_FLAG_TYPE, Experimental),
     ("distributed-tracing-service-name", Text, Experimental),
     ("downgrade-check-time", Duration, Experimental),
     ("enable-distributed-tracing", Switch, Experimental),
@@ -87,7 +87,7 @@ const SUPPORTED_FLAGS: [(&str, FlagType, NameInEtcd35); 41] = [
     ("grpc-keepalive-timeout", Duration, Same),
     ("host-whitelist", Text, Same),
     ("initial-election-tick-advance", Switch, Same),
-    ("max-concurrent-streams", GO_UINT32, Same),
+    ("max-concurrent-streams", GO_UINT32_FLAG_TYPE, Same),
     ("max-snapshots", NumberAbove0, Same),
     ("max-wals", NumberAbove0, Same),
     ("metrics", Text, Same),

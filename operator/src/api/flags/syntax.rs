@@ -9,10 +9,10 @@ const JWT_SIGN_METHODS: [&str; 13] = [
 
 /// Whether `value` is `*` alone, or a list of URLs that `NewURLs` in etcd's `client/pkg/types` accepts.
 pub(super) fn is_valid_cors_flag(value: &str) -> bool {
-    value == "*" || value.split(',').map(str::trim).all(is_origin)
+    value == "*" || value.split(',').map(str::trim).all(is_valid_cors_origin)
 }
 
-fn is_origin(url: &str) -> bool {
+fn is_valid_cors_origin(url: &str) -> bool {
     let Some((scheme, rest)) = url.split_once("://") else { return false };
     let has_port = url.parse::<http::Uri>().is_ok_and(|it| it.port().is_some());
     let has_path = rest.split(['?', '#']).next().is_some_and(|it| it.contains('/'));
@@ -51,7 +51,7 @@ pub(super) fn is_valid_auth_token_flag(value: &str) -> bool {
 
 /// Whether `text` has the syntax of Go's `time.ParseDuration`, such as `1h30m`.
 fn is_go_duration(text: &str) -> bool {
-    const UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
+    const GO_DURATION_UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
     let text = text.strip_prefix(['+', '-']).unwrap_or(text);
     let is_numeric = |it: char| it.is_ascii_digit() || it == '.';
     let mut numbers = text.split(|it| !is_numeric(it)).filter(|it| !it.is_empty());
@@ -60,5 +60,5 @@ fn is_go_duration(text: &str) -> bool {
         || (text.starts_with(is_numeric)
             && !text.ends_with(is_numeric)
             && numbers.all(|it| it.parse::<f64>().is_ok())
-            && units.all(|it| UNITS.contains(&it)))
+            && units.all(|it| GO_DURATION_UNITS.contains(&it)))
 }

@@ -13,9 +13,9 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::{SCHEDULED_ANNOTATION, predates_cluster};
+use super::{SCHEDULED_ANNOTATION, is_copy_from_earlier_cluster};
 use crate::{
-    agent::protocol::{AgentOutcome, split_reason},
+    agent::protocol::{AgentOutcome, split_failure_reason},
     api::{
         BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupStatus, EtcdCluster, Store,
         legacy_messages,
@@ -33,7 +33,7 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(10);
 /// Requeue interval while a backup waits for its pod or for a prerequisite.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 /// Requeue interval while a backup waits for another backup to finish. Short, as that may take only seconds.
-const QUEUED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
+const QUEUED_BACKUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 
 /// The observed state of an EtcdBackup, its cluster and its pod.
 pub struct ObservedBackup<'a> {
@@ -77,7 +77,7 @@ impl BackupStep {
     }
 
     /// Returns the final step of a backup: write `status`, delete the backup pod and do not requeue.
-    fn finish(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
+    fn final_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Self {
         let clean_up = seen.pod.is_some_and(|pod| !pod.terminating);
         Self { clean_up, ..Self::status_only(status, None) }
     }
@@ -87,9 +87,9 @@ impl BackupStep {
 pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep {
     let last = seen.backup.status.clone();
     if let Some(status) = last.filter(|status| status.phase.is_final()) {
-        return BackupStep::finish(seen, status);
+        return BackupStep::final_step(seen, status);
     }
-    let status = current_status(seen);
+    let status = status_with_cluster_id(seen);
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
@@ -106,7 +106,7 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     match pod.map(|pod| &pod.state) {
         // The pod has not started, and the objects that it needs were deleted with the cluster.
         Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
-            start_next_attempt(seen, status, now)
+            next_attempt_step(seen, status, now)
         }
         Some(AgentState::Running { trouble: Some(why) })
             if is_past_retry_timeout(seen, now)
@@ -120,20 +120,20 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
             Some(POLL_INTERVAL),
         ),
         Some(AgentState::Running { trouble: None }) => {
-            BackupStep::status_only(without_start_failure(status), Some(POLL_INTERVAL))
+            BackupStep::status_only(clear_not_started_reason(status), Some(POLL_INTERVAL))
         }
         Some(AgentState::Succeeded { message }) => handle_pod_success(seen, status, message, now),
         Some(AgentState::Failed { message, finished }) => {
             handle_pod_failure(seen, status, message, finished.unwrap_or(now), now)
         }
         // No pod: this is the first attempt, or the pod was deleted, or its node was lost.
-        None => start_next_attempt(seen, status, now),
+        None => next_attempt_step(seen, status, now),
     }
 }
 
 /// Whether this is a failed pre-upgrade backup, and a restore has since replaced the cluster's data. If so, the
 /// operator must delete this EtcdBackup, so that it can back up the restored data before the upgrade.
-pub(crate) fn is_superseded(seen: &ObservedBackup<'_>) -> bool {
+pub(crate) fn is_obsolete_upgrade_backup(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
     seen.backup.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION)
@@ -148,7 +148,7 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
 }
 
 /// Removes a reason and message saying that the backup could not start. Keeps those that describe a failed attempt.
-fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
+fn clear_not_started_reason(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
             EtcdBackupStatus { message: None, reason: None, ..status }
@@ -158,7 +158,7 @@ fn without_start_failure(status: EtcdBackupStatus) -> EtcdBackupStatus {
 }
 
 /// Returns the EtcdBackup's status. If the status has no `cluster_id` yet, fills in the current etcd cluster's ID.
-fn current_status(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
+fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     let status = seen.backup.status.clone().unwrap_or_default();
     let cluster_id = status.cluster_id.or_else(|| seen.cluster_id.cloned());
     EtcdBackupStatus { cluster_id, ..status }
@@ -174,16 +174,16 @@ pub fn blocked_backup_step(
     now: Timestamp,
 ) -> BackupStep {
     let is_scheduled = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
-    let status = current_status(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
+    let status = status_with_cluster_id(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
     if is_past_retry_timeout(seen, now) && (refused || is_scheduled) {
         return failed_backup_step(seen, status);
     }
-    let delay = if refused { INITIAL_RETRY_DELAY } else { QUEUED_POLL_INTERVAL };
+    let delay = if refused { INITIAL_RETRY_DELAY } else { QUEUED_BACKUP_POLL_INTERVAL };
     BackupStep::status_only(status, Some(delay))
 }
 
 fn failed_backup_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {
-    BackupStep::finish(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
+    BackupStep::final_step(seen, EtcdBackupStatus { phase: BackupPhase::Failed, ..status })
 }
 
 fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
@@ -247,7 +247,7 @@ fn handle_pod_failure(
     finished: Timestamp,
     now: Timestamp,
 ) -> BackupStep {
-    let (why, reason) = split_reason(why);
+    let (why, reason) = split_failure_reason(why);
     let message = format!("attempt {} failed: {why}", status.attempts);
     let reason =
         reason.or(is_missing_etcdutl_error(why).then_some(BackupWaitReason::EtcdutlMissing));
@@ -262,10 +262,10 @@ fn handle_pod_failure(
     if pause > SignedDuration::ZERO {
         return BackupStep::status_only(status, Some(pause));
     }
-    start_next_attempt(seen, status, now)
+    next_attempt_step(seen, status, now)
 }
 
-fn start_next_attempt(
+fn next_attempt_step(
     seen: &ObservedBackup<'_>,
     status: EtcdBackupStatus,
     now: Timestamp,
@@ -279,7 +279,10 @@ fn start_next_attempt(
                 return failed_backup_step(seen, status);
             }
             // Delete the last failed pod: it has no more information, and its cluster may be gone.
-            return BackupStep { again: Some(POLL_INTERVAL), ..BackupStep::finish(seen, status) };
+            return BackupStep {
+                again: Some(POLL_INTERVAL),
+                ..BackupStep::final_step(seen, status)
+            };
         }
     };
     let status = EtcdBackupStatus {
@@ -288,8 +291,9 @@ fn start_next_attempt(
         store: Some(store.clone()),
         ..status
     };
-    let only_found =
-        seen.cluster.is_some_and(|it| predates_cluster(seen.backup, it, seen.cluster_id));
+    let only_found = seen
+        .cluster
+        .is_some_and(|it| is_copy_from_earlier_cluster(seen.backup, it, seen.cluster_id));
     let attempt = BackupAttempt { number, member, store, only_found };
     BackupStep { start: Some(attempt), ..BackupStep::status_only(status, Some(POLL_INTERVAL)) }
 }

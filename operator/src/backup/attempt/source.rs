@@ -15,7 +15,7 @@ pub(super) fn select_member_and_store(
 ) -> Result<(String, Store), (BackupWaitReason, String)> {
     let (cluster, store) =
         resolve_cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
-    let member = select_member(seen.backup, cluster, number).ok_or_else(|| {
+    let member = select_snapshot_member(seen.backup, cluster, number).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
             "no member of {name} is healthy: the backup will start when a member is healthy"
@@ -72,7 +72,7 @@ fn resolve_store<'a>(
 
 /// Selects the healthy voter to take the snapshot from. The leader is tried last, to spare it the load. The choice
 /// varies between backups and between attempts, so that one member with diverged data cannot spoil every backup.
-fn select_member<'a>(
+fn select_snapshot_member<'a>(
     backup: &EtcdBackup,
     cluster: &'a EtcdCluster,
     number: u32,

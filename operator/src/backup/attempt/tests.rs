@@ -222,7 +222,7 @@ fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
         let mut backup = backup(json!({"phase": phase, "clusterID": "c1"}));
         backup.annotations_mut().insert(annotation.to_owned(), "3.6.16".to_owned());
         let id = id.to_owned();
-        is_superseded(&ObservedBackup {
+        is_obsolete_upgrade_backup(&ObservedBackup {
             backup: &backup,
             cluster: None,
             cluster_id: Some(&id),

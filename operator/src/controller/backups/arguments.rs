@@ -7,11 +7,11 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use crate::{
-    agent::protocol::LATEST_TARGET,
-    api::{Compression, EtcdBackup, EtcdCluster, restore_target::TARGET_PREFIX},
+    agent::protocol::LATEST_RESTORE_TARGET,
+    api::{Compression, EtcdBackup, EtcdCluster, restore_target::RESTORE_TARGET_PREFIX},
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
     observe::BEFORE_RESTORE_ANNOTATION,
-    resources::backup::agent_keys::recipient_args,
+    resources::backup::agent_keys::encryption_recipient_args,
     validate::SpecForBackups,
 };
 
@@ -23,10 +23,10 @@ pub(super) fn optional_backup_args(
     let cluster = &*effective.cluster;
     [
         retention_args(backup, effective),
-        cluster_since_args(cluster),
-        lookup_only_args(attempt),
-        recovery_history_args(cluster),
-        encoding_args(cluster),
+        cluster_creation_time_args(cluster),
+        only_found_flag_args(attempt),
+        recovery_count_and_log_args(cluster),
+        compression_and_encryption_args(cluster),
     ]
     .concat()
 }
@@ -42,21 +42,21 @@ fn retention_args(backup: &EtcdBackup, effective: &SpecForBackups<'_>) -> Vec<St
 
 /// Returns the argument `--cluster-since` with the cluster's creation time. The backup pod uses this time to decide
 /// whether to reuse a stored backup that an earlier cluster with the same name left behind.
-fn cluster_since_args(cluster: &EtcdCluster) -> Vec<String> {
+fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
     args.unwrap_or_default()
 }
 
 /// Returns `--only-found` for an EtcdBackup older than its cluster: its pod only looks for the stored backup.
-fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
+fn only_found_flag_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }
 
 /// Returns the arguments `--recoveries` (the number of quorum recoveries) and, for continuous backup, `--log-hours`
 /// (the log retention). Backups record the number because revisions are not comparable across a quorum recovery.
-fn recovery_history_args(cluster: &EtcdCluster) -> Vec<String> {
+fn recovery_count_and_log_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args =
         vec!["--recoveries".to_owned(), super::recovery_guard::recovery_count(cluster).to_string()];
@@ -66,10 +66,14 @@ fn recovery_history_args(cluster: &EtcdCluster) -> Vec<String> {
     args
 }
 
-fn encoding_args(cluster: &EtcdCluster) -> Vec<String> {
+fn compression_and_encryption_args(cluster: &EtcdCluster) -> Vec<String> {
     let Some(options) = &cluster.spec.backup else { return Vec::new() };
     let compresses = options.compression == Some(Compression::Zstd);
-    compresses.then(|| "--compress".to_owned()).into_iter().chain(recipient_args(options)).collect()
+    compresses
+        .then(|| "--compress".to_owned())
+        .into_iter()
+        .chain(encryption_recipient_args(options))
+        .collect()
 }
 
 /// Returns extra arguments for the backup that is taken just before a restore. They make the backup pod verify that the
@@ -80,10 +84,10 @@ pub(super) async fn restore_preflight_args(
 ) -> kube::Result<Vec<String>> {
     let before = backup.annotations().get(BEFORE_RESTORE_ANNOTATION);
     let Some((_, goal)) = before.and_then(|it| it.split_once('/')) else { return Ok(Vec::new()) };
-    if goal == LATEST_TARGET {
+    if goal == LATEST_RESTORE_TARGET {
         return Ok(vec!["--opens".to_owned(), goal.to_owned()]);
     }
-    if let Some(target) = goal.strip_prefix(TARGET_PREFIX) {
+    if let Some(target) = goal.strip_prefix(RESTORE_TARGET_PREFIX) {
         return Ok(vec!["--leads-to".to_owned(), target.to_owned()]);
     }
     // The cache drops the location of completed backups.

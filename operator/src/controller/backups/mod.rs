@@ -30,19 +30,19 @@ use serde_json::json;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::{status_patch::UNKNOWN_FIELD_TEXT, watches::BackupWatches};
+use super::{status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::BackupWatches};
 use crate::{
-    api::{ASKED_AT_ANNOTATION, BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster},
+    api::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster, REQUESTED_AT_ANNOTATION},
     backend::Backend,
     backup,
     backup::{BackupAttempt, ObservedBackup, SCHEDULED_ANNOTATION},
     cluster::identity::{ClusterIdentity, domain_from_status},
-    error::{error_chain, permanent_rejection},
+    error::{error_chain_to_string, permanent_rejection},
     execute::{create_agent_pod, delete_by_uid, write_status},
-    k8s::object::Namespaced,
+    k8s::object::NamespacedResource,
     observe::{
         AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
-        CachesSynced, DrillCluster, Stores, agent_pod_view, is_owned_by,
+        CachesSynced, DrillCluster, ObjectCaches, agent_pod_view, is_owned_by,
     },
     resources::{
         FIELD_MANAGER,
@@ -52,7 +52,7 @@ use crate::{
                 BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, cluster_of_backup,
                 legacy_backup_pod_name, with_pull_policy, with_snapshot_storage,
             },
-            archiver_pod::log_backup_prefix,
+            archiver_pod::archiver_backup_name_prefix,
             image_check::add_image_check,
         },
     },
@@ -66,17 +66,17 @@ pub(super) struct BackupContext {
     pub(super) variables: BTreeMap<String, String>,
     pub(super) domain: String,
     pub(super) clusters: Store<EtcdCluster>,
-    pub(super) stores: Stores,
+    pub(super) stores: ObjectCaches,
     pub(super) filled: CachesSynced,
     pub(super) pods: Store<Pod>,
     pub(super) backups: Store<EtcdBackup>,
-    pub(super) slots: BackupSlots,
-    pub(super) priority: priority::BackupPriority,
+    pub(super) slots: LastStartedBackups,
+    pub(super) priority: priority::WaitingOnDemandBackups,
 }
 
 /// For each cluster (namespace and name): which backup most recently got a pod, and when. This prevents a second backup
 /// from starting while the cache does not show that pod yet.
-pub(super) type BackupSlots = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
+pub(super) type LastStartedBackups = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
 const MAX_POD_CACHE_LAG: Duration = Duration::from_secs(10);
 
@@ -129,7 +129,8 @@ fn requeue_after_error(
     failed: &BackupError,
     _: Arc<BackupContext>,
 ) -> Requeue {
-    let (namespace, backup, error) = (backup.namespace(), backup.name_any(), error_chain(failed));
+    let (namespace, backup, error) =
+        (backup.namespace(), backup.name_any(), error_chain_to_string(failed));
     warn!(namespace, backup, error, "failed to reconcile EtcdBackup, retrying");
     Requeue::requeue(RETRY_DELAY)
 }
@@ -149,7 +150,7 @@ async fn reconcile(
     let effective = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
     let cluster = effective.as_ref().map(|it| &*it.cluster);
     let pod = context.last_attempt_pod(&backup, &namespace, cluster);
-    let cluster_id = context.cluster_id(&backup, cluster).await?;
+    let cluster_id = context.current_etcd_cluster_id(&backup, cluster).await?;
     let seen = ObservedBackup {
         backup: &backup,
         cluster,
@@ -197,7 +198,7 @@ async fn reconcile(
 }
 
 impl BackupContext {
-    fn api<K: Namespaced>(&self, namespace: &str) -> Api<K> {
+    fn namespaced_api<K: NamespacedResource>(&self, namespace: &str) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), namespace)
     }
 
@@ -205,7 +206,7 @@ impl BackupContext {
         &self,
         backup: &EtcdBackup,
     ) -> Result<Option<EtcdBackup>, BackupError> {
-        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let backups: Api<EtcdBackup> = self.namespaced_api(&backup.namespace().unwrap_or_default());
         backups.get_opt(&backup.name_any()).await.map_err(wrap_kube_error("read the backup"))
     }
 
@@ -228,12 +229,14 @@ impl BackupContext {
             return Ok(false);
         }
         let live = self.read_live_backup(cached).await?;
-        Ok(live.is_some_and(|it| backup::is_superseded(&ObservedBackup { backup: &it, ..*seen })))
+        Ok(live.is_some_and(|it| {
+            backup::is_obsolete_upgrade_backup(&ObservedBackup { backup: &it, ..*seen })
+        }))
     }
 
     /// Returns the cluster's current etcd cluster ID, normally from the cached `cluster`. If `backup` is unfinished and
     /// records a different ID, asks the API server instead, because the cache may not show a recent restore.
-    async fn cluster_id(
+    async fn current_etcd_cluster_id(
         &self,
         backup: &EtcdBackup,
         cluster: Option<&EtcdCluster>,
@@ -244,7 +247,8 @@ impl BackupContext {
         if noted == cached.as_ref() || status.is_some_and(|it| it.phase.is_final()) {
             return Ok(cached);
         }
-        let clusters: Api<EtcdCluster> = self.api(&backup.namespace().unwrap_or_default());
+        let clusters: Api<EtcdCluster> =
+            self.namespaced_api(&backup.namespace().unwrap_or_default());
         let live = clusters.get_opt(&backup.spec.cluster_ref.name).await;
         let live = live.map_err(wrap_kube_error("read the cluster"))?;
         Ok(live.as_ref().and_then(id))
@@ -258,8 +262,8 @@ impl BackupContext {
         }
         let (own, of) = (backup.name_any(), cluster_key(backup));
         let is_scheduled = backup.annotations().contains_key(SCHEDULED_ANNOTATION)
-            && !own.starts_with(&log_backup_prefix(&of[1]));
-        self.priority.check_may_start(&of, &own, is_scheduled)?;
+            && !own.starts_with(&archiver_backup_name_prefix(&of[1]));
+        self.priority.check_backup_may_start(&of, &own, is_scheduled)?;
         let pods = self.pods.state();
         let other_pods = pods.iter().filter_map(|pod| {
             let works_for = pod.labels().get(BACKUP_LABEL)?;
@@ -296,7 +300,7 @@ impl BackupContext {
         backup: &EtcdBackup,
         attempt: u32,
     ) -> Result<bool, BackupError> {
-        let pods: Api<Pod> = self.api(&backup.namespace().unwrap_or_default());
+        let pods: Api<Pod> = self.namespaced_api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
         let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the pod"))?;
         let uid = backup.uid().unwrap_or_default();
@@ -344,9 +348,10 @@ impl BackupContext {
             secure_peers: false,
             volumes: None,
         };
-        let spare = self.keep_drill_backup_args(cluster, &identity).await?;
+        let spare = self.drill_backup_protection_args(cluster, &identity).await?;
         let preflight =
-            arguments::restore_preflight_args(backup, &self.api(&identity.namespace)).await;
+            arguments::restore_preflight_args(backup, &self.namespaced_api(&identity.namespace))
+                .await;
         let preflight =
             preflight.map_err(wrap_kube_error("read the backup that is to be restored"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
@@ -373,8 +378,12 @@ impl BackupContext {
             }
         }
         let pod = with_pull_policy(pod, self.pull_policy.as_deref());
-        let made =
-            create_agent_pod(&self.api(&identity.namespace), pod, &cluster.spec.resources).await;
+        let made = create_agent_pod(
+            &self.namespaced_api(&identity.namespace),
+            pod,
+            &cluster.spec.resources,
+        )
+        .await;
         if made.map_err(wrap_kube_error("create the pod"))? {
             let (namespace, member) = (identity.namespace, &attempt.member);
             let pod = backup_pod_name(&backup.name_any(), attempt.number);
@@ -385,7 +394,7 @@ impl BackupContext {
 
     /// Returns backup pod arguments that prevent it from deleting the backup that a drill (restore test) is using.
     /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill.
-    async fn keep_drill_backup_args(
+    async fn drill_backup_protection_args(
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,
@@ -393,7 +402,7 @@ impl BackupContext {
         if cluster.spec.backup.as_ref().is_none_or(|it| it.drill.is_none()) {
             return Ok(Vec::new());
         }
-        let clusters: Api<EtcdCluster> = self.api(&identity.namespace);
+        let clusters: Api<EtcdCluster> = self.namespaced_api(&identity.namespace);
         let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
         let drill = drill.map_err(wrap_kube_error("read the restore drill's EtcdCluster"))?;
         let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
@@ -410,16 +419,17 @@ impl BackupContext {
         // A backup that was found in the store predates this object.
         let found = status.completed.as_ref().map(|it| it.0);
         let time = backup.requested_at().into_iter().chain(found).min();
-        let Some(time) = time.filter(|_| !backup.annotations().contains_key(ASKED_AT_ANNOTATION))
+        let Some(time) =
+            time.filter(|_| !backup.annotations().contains_key(REQUESTED_AT_ANNOTATION))
         else {
             return Ok(backup);
         };
         let patch = Patch::Merge(json!({"metadata": {
             "uid": backup.uid(),
             "resourceVersion": backup.resource_version(),
-            "annotations": {ASKED_AT_ANNOTATION: time.to_string()},
+            "annotations": {REQUESTED_AT_ANNOTATION: time.to_string()},
         }}));
-        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let backups: Api<EtcdBackup> = self.namespaced_api(&backup.namespace().unwrap_or_default());
         let params = PatchParams::apply(FIELD_MANAGER);
         match backups.patch(&backup.name_any(), &params, &patch).await {
             Ok(noted) => Ok(Arc::new(noted)),
@@ -436,18 +446,19 @@ impl BackupContext {
         status: &EtcdBackupStatus,
     ) -> Result<bool, BackupError> {
         let seen = json!({"uid": backup.uid(), "resourceVersion": backup.resource_version()});
-        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let backups: Api<EtcdBackup> = self.namespaced_api(&backup.namespace().unwrap_or_default());
         match write_status(&backups, &backup.name_any(), seen, status).await {
             Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(false),
             // The installed CRD is older and lacks these fields. Omit them rather than fail the backup.
             Err(kube::Error::Api(answer))
-                if answer.message.contains(UNKNOWN_FIELD_TEXT) && status.reason.is_some() =>
+                if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT) && status.reason.is_some() =>
             {
                 let status = EtcdBackupStatus { reason: None, ..status.clone() };
                 Box::pin(self.write_backup_status(backup, &status)).await
             }
             Err(kube::Error::Api(answer))
-                if answer.message.contains(UNKNOWN_FIELD_TEXT) && status.cluster_id.is_some() =>
+                if answer.message.contains(UNKNOWN_FIELD_ERROR_TEXT)
+                    && status.cluster_id.is_some() =>
             {
                 let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
                 Box::pin(self.write_backup_status(backup, &status)).await
@@ -492,7 +503,7 @@ impl BackupContext {
             let is_copy = || {
                 let cluster = ObjectRef::new(&other.spec.cluster_ref.name).within(&namespace);
                 let cluster = self.clusters.get(&cluster);
-                cluster.is_some_and(|it| backup::predates_cluster(other, &it, None))
+                cluster.is_some_and(|it| backup::is_copy_from_earlier_cluster(other, &it, None))
             };
             let is_older = other.creation_timestamp() < backup.creation_timestamp();
             pruned.contains(&other.name_any())
@@ -507,14 +518,14 @@ impl BackupContext {
     }
 
     async fn delete_backup(&self, backup: &EtcdBackup) -> Result<(), BackupError> {
-        let backups: Api<EtcdBackup> = self.api(&backup.namespace().unwrap_or_default());
+        let backups: Api<EtcdBackup> = self.namespaced_api(&backup.namespace().unwrap_or_default());
         let deleted = delete_by_uid(&backups, &backup.name_any(), backup.uid()).await;
         deleted.map_err(wrap_kube_error("delete an earlier EtcdBackup"))
     }
 
     async fn delete_pod(&self, namespace: &str, pod: &AgentPod) -> Result<(), BackupError> {
         let uid = Some(pod.uid.clone());
-        let deleted = delete_by_uid::<Pod>(&self.api(namespace), &pod.name, uid).await;
+        let deleted = delete_by_uid::<Pod>(&self.namespaced_api(namespace), &pod.name, uid).await;
         deleted.map_err(wrap_kube_error("delete the pod"))
     }
 }

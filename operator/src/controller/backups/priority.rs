@@ -10,23 +10,25 @@ use std::{
 use tokio::time::Instant;
 
 /// An on-demand backup that is waiting to start blocks scheduled backups for this long after each retry (every 2 s).
-const PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
+const ON_DEMAND_PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
 #[derive(Default)]
-pub(in crate::controller) struct BackupPriority(Mutex<BTreeMap<[String; 2], (String, Instant)>>);
+pub(in crate::controller) struct WaitingOnDemandBackups(
+    Mutex<BTreeMap<[String; 2], (String, Instant)>>,
+);
 
-impl BackupPriority {
+impl WaitingOnDemandBackups {
     /// Gives on-demand backups priority. For an on-demand backup, records `name` as waiting and returns `Ok`. For a
     /// scheduled backup, returns `Err` with the name of the cluster's waiting on-demand backup, if there is one.
-    pub(super) fn check_may_start(
+    pub(super) fn check_backup_may_start(
         &self,
         cluster: &[String; 2],
         name: &str,
         is_scheduled: bool,
     ) -> Result<(), String> {
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        waiting.retain(|_, (_, asked)| asked.elapsed() < PRIORITY_TIMEOUT);
+        waiting.retain(|_, (_, asked)| asked.elapsed() < ON_DEMAND_PRIORITY_TIMEOUT);
         if is_scheduled {
             return waiting.get(cluster).map_or(Ok(()), |(first, _)| Err(first.clone()));
         }
@@ -42,11 +44,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_scheduled_backup_yields_while_a_requested_one_of_its_cluster_waits() {
         let [demo, other] = ["demo", "other"].map(|name| ["n".to_owned(), name.to_owned()]);
-        let priority = BackupPriority::default();
-        assert_eq!(priority.check_may_start(&demo, "manual", false), Ok(()));
-        assert_eq!(priority.check_may_start(&demo, "nightly", true), Err("manual".to_owned()));
-        assert_eq!(priority.check_may_start(&other, "nightly", true), Ok(()));
-        tokio::time::advance(PRIORITY_TIMEOUT).await;
-        assert_eq!(priority.check_may_start(&demo, "nightly", true), Ok(()));
+        let priority = WaitingOnDemandBackups::default();
+        assert_eq!(priority.check_backup_may_start(&demo, "manual", false), Ok(()));
+        assert_eq!(
+            priority.check_backup_may_start(&demo, "nightly", true),
+            Err("manual".to_owned())
+        );
+        assert_eq!(priority.check_backup_may_start(&other, "nightly", true), Ok(()));
+        tokio::time::advance(ON_DEMAND_PRIORITY_TIMEOUT).await;
+        assert_eq!(priority.check_backup_may_start(&demo, "nightly", true), Ok(()));
     }
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Annotation on a backup pod: the cluster's quorum recovery count when the pod was created. Absent for 0.
-const RECOVERIES_ANNOTATION: &str = "etcd.etcd.io/recoveries";
+const RECOVERY_COUNT_ANNOTATION: &str = "etcd.etcd.io/recoveries";
 
 pub(super) fn recovery_count(cluster: &EtcdCluster) -> u32 {
     cluster.status.as_ref().map_or(0, |it| it.recoveries)
@@ -21,7 +21,7 @@ pub(super) fn recovery_count(cluster: &EtcdCluster) -> u32 {
 
 pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
     if recovery_count(cluster) > 0 {
-        pod["metadata"]["annotations"][RECOVERIES_ANNOTATION] =
+        pod["metadata"]["annotations"][RECOVERY_COUNT_ANNOTATION] =
             json!(recovery_count(cluster).to_string());
     }
 }
@@ -29,8 +29,11 @@ pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
 /// Returns a backup pod's state. A pod is reported as failed if a quorum recovery happened while it was pending.
 pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
     let mut view = agent_pod_view(pod);
-    let recorded =
-        pod.annotations().get(RECOVERIES_ANNOTATION).and_then(|it| it.parse().ok()).unwrap_or(0);
+    let recorded = pod
+        .annotations()
+        .get(RECOVERY_COUNT_ANNOTATION)
+        .and_then(|it| it.parse().ok())
+        .unwrap_or(0);
     let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
     if is_pending && cluster.is_some_and(|it| recovery_count(it) > recorded) {
         let message =

@@ -105,7 +105,7 @@ impl CertificateReconciler<'_> {
             "cert-manager has not signed Certificate {name} for {kind} {signer} yet: {detail}; \
              see `kubectl describe certificaterequests`"
         );
-        let secret = self.api::<Secret>().get_opt(&name).await?;
+        let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();
         let is_late = waited.is_some_and(|it| it >= ISSUANCE_TIMEOUT);
         Ok(IssuanceResult {
@@ -123,7 +123,7 @@ impl CertificateReconciler<'_> {
         let names = self.server_certificate_names();
         let rendered = render::cert_manager_certificate(self.desired, issuer, &names);
         let name = self.desired.identity.server_certificate_name();
-        let kept = self.get_cluster_object::<Certificate>(&name).await?;
+        let kept = self.get_object_owned_by_cluster::<Certificate>(&name).await?;
         if kept.as_ref().is_some_and(|kept| drift::contains_fields(&json!(kept), &rendered)) {
             return Ok(kept);
         }

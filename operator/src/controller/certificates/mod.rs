@@ -23,12 +23,12 @@ use tracing::info;
 
 use super::{ReconcileContext, ReconcileFailed};
 use crate::{
-    api::{EtcdCluster, EtcdUser, PeerConnections, SpecVersion, TlsMode},
+    api::{DesiredStateVersion, EtcdCluster, EtcdUser, PeerConnections, TlsMode},
     cluster::{
         desired::{Desired, DesiredTls},
         identity::ClusterIdentity,
     },
-    error::error_chain,
+    error::error_chain_to_string,
     resources::tls as render,
     tls::{
         ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
@@ -59,7 +59,7 @@ pub(super) async fn reconcile_certificates(
     desired: &Desired,
     peers: Option<PeerConnections>,
 ) -> Result<Certificates, ReconcileFailed> {
-    let mut certificates = reconcile_unless_cached(cluster, context, desired, peers).await?;
+    let mut certificates = reconcile_certs_unless_cached(cluster, context, desired, peers).await?;
     if let Some(state) = &mut certificates.state {
         let kept = desired.tls.as_ref().and_then(|tls| tls.kept.clone());
         state.trouble = state.trouble.take().or(kept);
@@ -67,7 +67,7 @@ pub(super) async fn reconcile_certificates(
     Ok(certificates)
 }
 
-async fn reconcile_unless_cached(
+async fn reconcile_certs_unless_cached(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
     desired: &Desired,
@@ -90,9 +90,9 @@ async fn reconcile_unless_cached(
     let mut hasher = DefaultHasher::new();
     let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
     let domain = &desired.identity.domain;
-    (SpecVersion::from_cluster(cluster), domain, &accepted, uids).hash(&mut hasher);
+    (DesiredStateVersion::from_cluster(cluster), domain, &accepted, uids).hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
-    context.stores.template_ca_bundle(&desired.identity).hash(&mut hasher);
+    context.stores.template_ca_config_map_name(&desired.identity).hash(&mut hasher);
     let fingerprint = hasher.finish();
     if let Some(known) = context.memory.cached_certificates(cluster, fingerprint)
         && !desired.paused
@@ -109,7 +109,7 @@ async fn reconcile_unless_cached(
         trusts_issuer: tls.and_then(|tls| tls.trust_issuer_for_clients),
     };
     let result = match desired.paused {
-        true => reconciler.read_without_rotating().await,
+        true => reconciler.read_certs_without_rotating().await,
         false => reconciler.advance_rotation().await,
     };
     let (found, settled) = match result {
@@ -155,7 +155,7 @@ impl From<kube::Error> for CertificateError {
 
 impl From<TlsError> for CertificateError {
     fn from(failed: TlsError) -> Self {
-        Self::Refused(error_chain(&failed))
+        Self::Refused(error_chain_to_string(&failed))
     }
 }
 
@@ -208,9 +208,9 @@ impl CertificateReconciler<'_> {
         Ok(ExternalCertificateState { own, problem, is_awaited })
     }
 
-    async fn read_without_rotating(&self) -> Result<(Certificates, bool), CertificateError> {
+    async fn read_certs_without_rotating(&self) -> Result<(Certificates, bool), CertificateError> {
         let name = self.desired.identity.tls_secret_name();
-        let kept = self.get_cluster_object::<Secret>(&name).await?;
+        let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
         let missing = || format!("there is no Secret {name}, and the cluster is paused");
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
@@ -220,11 +220,11 @@ impl CertificateReconciler<'_> {
     /// Advances the rotation by one step. Returns the certificates, and `true` if no further step is pending.
     async fn advance_rotation(&self) -> Result<(Certificates, bool), CertificateError> {
         let identity = &self.desired.identity;
-        let kept = self.get_cluster_object::<Secret>(&identity.tls_secret_name()).await?;
+        let kept = self.get_object_owned_by_cluster::<Secret>(&identity.tls_secret_name()).await?;
         let before = kept.as_ref().and_then(render::read_active_certificates);
         let tls = match (&self.desired.tls, &before) {
             (Some(tls), _) => tls,
-            (None, Some(before)) => return self.keep_while_disabling_tls(before).await,
+            (None, Some(before)) => return self.keep_certs_while_disabling_tls(before).await,
             (None, None) => &TLS_WHILE_DISABLING,
         };
         let signers = self.ensure_cluster_cas().await?;
@@ -242,13 +242,13 @@ impl CertificateReconciler<'_> {
             own: own.as_ref(),
             names: &names,
             peer_names: &peer_names,
-            members_know: before.as_ref().is_none_or(|it| self.members_have_trust_bundle(it)),
+            members_know: before.as_ref().is_none_or(|it| self.all_members_use_trust_bundle(it)),
             members_show: true,
             now: self.now(),
         };
         let mut next = match &before {
-            Some(before) => self.next_rotation_state(before, &target, policy).await?,
-            None => ActiveCertificates::initial_with_policy(&target, policy)?,
+            Some(before) => self.next_rotation_certificates(before, &target, policy).await?,
+            None => ActiveCertificates::issue_initial_with_policy(&target, policy)?,
         };
         if let Some(before) = before.as_ref().filter(|before| **before != next)
             && self.publish_certificates(before, &signers).await?.has_changed
@@ -283,7 +283,7 @@ impl CertificateReconciler<'_> {
 
     /// Keeps using the certificates `in_use` while TLS is being disabled. Also returns whether all running members
     /// trust these certificates. Members started before the Secret was recreated trust them only after a restart.
-    async fn keep_while_disabling_tls(
+    async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
     ) -> Result<(Certificates, bool), CertificateError> {
@@ -299,7 +299,7 @@ impl CertificateReconciler<'_> {
         problem: Option<String>,
         useless: BTreeSet<String>,
     ) -> Result<Certificates, TlsError> {
-        let names = self.client_facing_names();
+        let names = self.client_facing_dns_names();
         let (cas, server) = (&in_use.authorities, &in_use.server.certificate);
         let client =
             TlsClient::from_server_certificate(cas, Some(&in_use.operator), server, &names)?;
@@ -307,7 +307,7 @@ impl CertificateReconciler<'_> {
             client: Some(client),
             accepted: Some(self.trust_bundle_name(in_use)),
             state: Some(CertificatesState {
-                not_after: Some(in_use.first_expiry(self.now())?),
+                not_after: Some(in_use.earliest_expiry(self.now())?),
                 trouble: problem,
                 note: None,
                 useless,
@@ -357,7 +357,7 @@ impl CertificateReconciler<'_> {
         self.desired.identity.ca_bundle_name(&in_use.ca_bundle_hash())
     }
 
-    fn members_have_trust_bundle(&self, in_use: &ActiveCertificates) -> bool {
+    fn all_members_use_trust_bundle(&self, in_use: &ActiveCertificates) -> bool {
         let current = self.trust_bundle_name(in_use);
         self.accepted.iter().all(|name| *name == current)
     }
@@ -370,7 +370,7 @@ impl CertificateReconciler<'_> {
     ) -> Result<BTreeSet<String>, CertificateError> {
         let mut useless = BTreeSet::new();
         for name in self.accepted {
-            let list = self.get_cluster_object::<ConfigMap>(name).await?;
+            let list = self.get_object_owned_by_cluster::<ConfigMap>(name).await?;
             if list.is_none_or(|list| !render::contains_active_cas(&list, in_use)) {
                 useless.insert(name.clone());
             }
@@ -378,7 +378,7 @@ impl CertificateReconciler<'_> {
         Ok(useless)
     }
 
-    fn client_facing_names(&self) -> Vec<String> {
+    fn client_facing_dns_names(&self) -> Vec<String> {
         let tls = self.desired.tls.as_ref();
         let more = tls.map(|tls| tls.dns_names.clone()).unwrap_or_default();
         let names = self.desired.identity.client_dns_names().into_iter().chain(more);
@@ -387,7 +387,7 @@ impl CertificateReconciler<'_> {
 
     fn server_certificate_names(&self) -> Vec<String> {
         let members = self.desired.identity.member_dns_names();
-        self.client_facing_names().into_iter().chain(members).collect()
+        self.client_facing_dns_names().into_iter().chain(members).collect()
     }
 
     fn now(&self) -> jiff::Timestamp {
@@ -397,7 +397,7 @@ impl CertificateReconciler<'_> {
     /// Loads the cluster's CAs and rotates those that are due. Creates new CAs if the CA Secret is missing.
     async fn ensure_cluster_cas(&self) -> Result<ClusterCas, CertificateError> {
         let (identity, now) = (&self.desired.identity, self.now());
-        let kept = self.get_cluster_object::<Secret>(&identity.ca_secret_name()).await?;
+        let kept = self.get_object_owned_by_cluster::<Secret>(&identity.ca_secret_name()).await?;
         let known = kept.as_ref().and_then(render::read_cluster_cas);
         let next = match &known {
             Some(known) => known.rotate_if_due(&identity.name, now).unwrap_or(None),
@@ -417,7 +417,7 @@ impl CertificateReconciler<'_> {
         &self,
         name: &str,
     ) -> Result<Result<ExternalCertificate, String>, CertificateError> {
-        let Some(secret) = self.api::<Secret>().get_opt(name).await? else {
+        let Some(secret) = self.namespaced_api::<Secret>().get_opt(name).await? else {
             return Ok(Err(format!("Secret {name} is not there")));
         };
         Ok(self.validate_certificate_secret(name, &secret))
@@ -430,8 +430,10 @@ impl CertificateReconciler<'_> {
     ) -> Result<ExternalCertificate, String> {
         let own = render::read_external_certificate(secret);
         let own = own.ok_or_else(|| format!("Secret {name} needs tls.crt and tls.key"))?;
-        let checked = own.check(&self.client_facing_names(), self.now());
-        checked.map(|()| own).map_err(|why| format!("Secret {name}: {}", error_chain(&why)))
+        let checked = own.validate_for_names(&self.client_facing_dns_names(), self.now());
+        checked
+            .map(|()| own)
+            .map_err(|why| format!("Secret {name}: {}", error_chain_to_string(&why)))
     }
 }
 

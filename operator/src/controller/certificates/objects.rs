@@ -15,17 +15,17 @@ use serde_json::{Value, json};
 use super::{CertificateError, CertificateReconciler};
 use crate::{
     api::EtcdCluster, cluster::identity::ClusterIdentity, execute::create_from_json,
-    k8s::object::Namespaced, observe::is_owned_by, resources::FIELD_MANAGER,
+    k8s::object::NamespacedResource, observe::is_owned_by, resources::FIELD_MANAGER,
 };
 
 impl CertificateReconciler<'_> {
-    pub(super) fn api<K: Namespaced>(&self) -> Api<K> {
+    pub(super) fn namespaced_api<K: NamespacedResource>(&self) -> Api<K> {
         let namespace = &self.desired.identity.namespace;
         Api::namespaced(self.context.backend.kube.clone(), namespace)
     }
 
     /// Gets an object if it exists. Fails if the cluster does not own it.
-    pub(super) async fn get_cluster_object<K: Namespaced>(
+    pub(super) async fn get_object_owned_by_cluster<K: NamespacedResource>(
         &self,
         name: &str,
     ) -> Result<Option<K>, CertificateError> {
@@ -35,14 +35,14 @@ impl CertificateReconciler<'_> {
     }
 
     /// Gets an object if it exists. Fails if it does not belong to the given owner.
-    pub(super) async fn get_owned_object<K: Namespaced>(
+    pub(super) async fn get_owned_object<K: NamespacedResource>(
         &self,
         name: &str,
         owner_kind: Cow<'_, str>,
         owner: &str,
         uid: &str,
     ) -> Result<Option<K>, CertificateError> {
-        let Some(found) = self.api::<K>().get_opt(name).await? else { return Ok(None) };
+        let Some(found) = self.namespaced_api::<K>().get_opt(name).await? else { return Ok(None) };
         if is_owned_by(&found, uid) {
             return Ok(Some(found));
         }
@@ -58,20 +58,20 @@ impl CertificateReconciler<'_> {
     }
 
     /// Creates `rendered` if no object was observed (`seen` is `None`). Otherwise patches the observed version.
-    pub(super) async fn create_or_update<K: Namespaced>(
+    pub(super) async fn create_or_update<K: NamespacedResource>(
         &self,
         seen: Option<&K>,
         rendered: Value,
     ) -> Result<(), CertificateError> {
         let Some(seen) = seen else {
             let object = format!("{} {}", K::kind(&()), rendered["metadata"]["name"]);
-            let is_created = create_from_json::<K>(&self.api(), rendered).await?;
+            let is_created = create_from_json::<K>(&self.namespaced_api(), rendered).await?;
             return if is_created { Ok(()) } else { Err(CertificateError::Changed(object)) };
         };
         let mut change = rendered;
         change["metadata"]["uid"] = json!(seen.uid());
         change["metadata"]["resourceVersion"] = json!(seen.resource_version());
-        let (objects, params) = (self.api::<K>(), PatchParams::apply(FIELD_MANAGER));
+        let (objects, params) = (self.namespaced_api::<K>(), PatchParams::apply(FIELD_MANAGER));
         let name = seen.name_any();
         objects.patch(&name, &params, &Patch::Merge(change)).await?;
         Ok(())

@@ -16,7 +16,7 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(super) struct PublishResult {
+pub(super) struct CertificatePublishResult {
     pub(super) has_changed: bool,
     /// Users who did not get a certificate, each with the reason.
     pub(super) without: BTreeMap<String, String>,
@@ -28,20 +28,20 @@ impl CertificateReconciler<'_> {
         &self,
         next: &ActiveCertificates,
         signers: &ClusterCas,
-    ) -> Result<PublishResult, CertificateError> {
+    ) -> Result<CertificatePublishResult, CertificateError> {
         let (desired, identity) = (self.desired, &self.desired.identity);
         self.publish_trust_bundle(next).await?;
         let for_clients =
-            self.get_cluster_object::<Secret>(&identity.client_tls_secret_name()).await?;
+            self.get_object_owned_by_cluster::<Secret>(&identity.client_tls_secret_name()).await?;
         let has = for_clients.as_ref().and_then(render::read_anonymous_certificate);
-        let known = render::client_secret(desired, next, has.as_ref());
-        let anonymous = next.anonymous_certificate(has, signers, self.now())?;
-        let rendered = render::client_secret(desired, next, anonymous.as_ref());
+        let known = render::client_tls_secret(desired, next, has.as_ref());
+        let anonymous = next.cert_without_common_name(has, signers, self.now())?;
+        let rendered = render::client_tls_secret(desired, next, anonymous.as_ref());
         self.write_secret_if_changed(for_clients.as_ref(), rendered).await?;
-        let mut published = PublishResult {
+        let mut published = CertificatePublishResult {
             // A change of only the certificate without a common name does not count.
             has_changed: for_clients.is_none_or(|it| json!(it.data) != known["data"]),
-            ..PublishResult::default()
+            ..CertificatePublishResult::default()
         };
         let asks = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
         for user in self.users.iter().filter(|_| asks) {
@@ -65,7 +65,11 @@ impl CertificateReconciler<'_> {
         &self,
         in_use: &ActiveCertificates,
     ) -> Result<(), CertificateError> {
-        if self.get_cluster_object::<ConfigMap>(&self.trust_bundle_name(in_use)).await?.is_none() {
+        if self
+            .get_object_owned_by_cluster::<ConfigMap>(&self.trust_bundle_name(in_use))
+            .await?
+            .is_none()
+        {
             let bundle = render::ca_bundle_config_map(self.desired, in_use);
             self.create_or_update::<ConfigMap>(None, bundle).await?;
         }

@@ -17,18 +17,18 @@ use crate::{
 
 impl CertificateReconciler<'_> {
     /// Returns the certificates for the next rotation step. Keeps trusting a CA that a member's certificate needs.
-    pub(super) async fn next_rotation_state(
+    pub(super) async fn next_rotation_certificates(
         &self,
         before: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
     ) -> Result<ActiveCertificates, TlsError> {
-        let next = before.next_step_with_policy(target, policy)?;
-        if !before.loses_ca_in(&next) || self.trusts_all_member_certificates(&next).await? {
+        let next = before.next_rotation_step_with_policy(target, policy)?;
+        if !before.is_ca_removed_in(&next) || self.trusts_all_member_certificates(&next).await? {
             return Ok(next);
         }
         let target = DesiredCertificates { members_show: false, ..*target };
-        before.next_step_with_policy(&target, policy)
+        before.next_rotation_step_with_policy(&target, policy)
     }
 
     /// Connects to every member's client and peer port, and returns whether the CAs in `next` verify all certificates.
@@ -36,7 +36,7 @@ impl CertificateReconciler<'_> {
         &self,
         next: &ActiveCertificates,
     ) -> Result<bool, TlsError> {
-        let (server, names) = (&next.server.certificate, self.client_facing_names());
+        let (server, names) = (&next.server.certificate, self.client_facing_dns_names());
         let (cas, operator) = (&next.authorities, Some(&next.operator));
         let client = TlsClient::from_server_certificate(cas, operator, server, &names)?;
         let (shown, own_host) = (&next.peer.certificate, ["localhost".to_owned()]);

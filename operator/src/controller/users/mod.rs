@@ -22,8 +22,8 @@ use super::{ReconcileContext, ReconcileFailed, reconcile_state::ReconcileRound};
 use crate::{
     api::{EtcdCluster, EtcdUser, EtcdUserStatus, READY, TlsMode, version::EtcdVersion},
     cluster::desired::Desired,
-    error::{error_chain, permanent_rejection},
-    etcd::{AccessChange, CallFailed, MemberClient, Permissions},
+    error::{error_chain_to_string, permanent_rejection},
+    etcd::{AccessChange, EtcdCallError, MemberClient, Permissions},
     execute::write_status,
     memory::UserSyncOutcome,
     observe::Observed,
@@ -55,7 +55,7 @@ impl ReconcileRound<'_> {
     ) -> Result<bool, ReconcileFailed> {
         let desired = self.desired;
         if desired.paused {
-            return self.report_pause_to_users().await.map(|()| true);
+            return self.mark_users_cluster_paused().await.map(|()| true);
         }
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
         let users = self.context.stores.etcd_users(&desired.identity);
@@ -71,13 +71,16 @@ impl ReconcileRound<'_> {
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
         versions.collect::<Vec<_>>().hash(&mut fingerprint);
         let Some(cluster_id) = observed.status.cluster_id.as_ref() else {
-            return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
+            return self
+                .write_user_statuses(&users, &cluster_unavailable_condition())
+                .await
+                .map(|()| true);
         };
         let earliest = oldest_member_version(observed);
         (requires_certs, all_require, cluster_id, &self.certificates.users_without, earliest)
             .hash(&mut fingerprint);
         let (fingerprint, memory) = (fingerprint.finish(), &self.context.memory);
-        if memory.is_user_sync_current(self.cluster, fingerprint) {
+        if memory.can_skip_user_sync(self.cluster, fingerprint) {
             return Ok(true);
         }
         if !requires_certs && !users.is_empty() {
@@ -89,7 +92,10 @@ impl ReconcileRound<'_> {
             return Ok(true);
         }
         if observed.membership.members().is_none() {
-            return self.write_user_statuses(&users, &unavailable_condition()).await.map(|()| true);
+            return self
+                .write_user_statuses(&users, &cluster_unavailable_condition())
+                .await
+                .map(|()| true);
         }
         let outcome = match self.sync_etcd_users(&users, observed, all_require).await? {
             Ok(outcome) => outcome,
@@ -107,7 +113,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
-    async fn report_pause_to_users(&self) -> Result<(), ReconcileFailed> {
+    async fn mark_users_cluster_paused(&self) -> Result<(), ReconcileFailed> {
         let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
         let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
@@ -163,7 +169,7 @@ impl ReconcileRound<'_> {
         let mut target = diff::desired_permissions(users.iter().map(AsRef::as_ref));
         let found = match read_auth_state(&member, &target).await {
             Ok(found) => found,
-            Err(failed) => return Ok(Err(error_chain(&failed))),
+            Err(failed) => return Ok(Err(error_chain_to_string(&failed))),
         };
         for user in users.iter().filter(|user| !user.spec.refused.is_empty()) {
             // A user whose spec is invalid keeps its current permissions.
@@ -191,7 +197,8 @@ impl ReconcileRound<'_> {
             }
         }
         let mut next = diff::plan_auth_changes(&target, &found);
-        if !self.desired.requires_client_certificates() && diff::is_enabled_by_operator(&found) {
+        if !self.desired.requires_client_certificates() && diff::is_auth_enabled_by_operator(&found)
+        {
             next.changes.push(AccessChange::Disable);
         }
         if !observed.others.urls.is_empty() {
@@ -200,9 +207,9 @@ impl ReconcileRound<'_> {
             next.changes.retain(|it| !it.removes_access() && *it != AccessChange::Enable);
         }
         for change in &next.changes {
-            self.context.lease.check()?;
+            self.context.lease.ensure_lease_held()?;
             if let Err(failed) = member.change_access(change).await {
-                return Ok(Err(format!("failed to {change}: {}", error_chain(&failed))));
+                return Ok(Err(format!("failed to {change}: {}", error_chain_to_string(&failed))));
             }
             let cluster = &self.desired.identity.name;
             info!(cluster, %change, "changed etcd's users");
@@ -242,7 +249,7 @@ fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
     observed.reports.values().flatten().filter_map(|it| it.version.parse().ok()).min()
 }
 
-fn unavailable_condition() -> UserCondition {
+fn cluster_unavailable_condition() -> UserCondition {
     UserCondition::not_ready("ClusterUnavailable", "the cluster is not available yet")
 }
 
@@ -260,20 +267,20 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
 async fn read_auth_state(
     member: &MemberClient,
     target: &BTreeMap<String, Permissions>,
-) -> Result<AuthState, CallFailed> {
+) -> Result<AuthState, EtcdCallError> {
     let mut found = AuthState { enabled: member.is_auth_enabled().await?, ..AuthState::default() };
     if !found.enabled && target.is_empty() {
         // With auth disabled, leftover users and roles have no effect.
         return Ok(found);
     }
-    for role in member.roles().await? {
+    for role in member.list_roles().await? {
         if let Some(user) = diff::user_of_role(&role) {
-            let permissions = member.permissions(&role).await?;
+            let permissions = member.role_permissions(&role).await?;
             found.roles.insert(user.to_owned(), permissions);
         }
     }
-    for user in member.users().await? {
-        if diff::is_relevant_user(&user, target, &found) {
+    for user in member.list_users().await? {
+        if diff::needs_role_lookup(&user, target, &found) {
             let roles = member.user_roles(&user).await?;
             found.users.insert(user, roles);
         }
@@ -299,7 +306,7 @@ async fn write_user_status(
         Err(kube::Error::Api(answer)) if answer.code == 409 => Ok(()),
         // Nothing else depends on this status, so only log the failure.
         Err(error) if permanent_rejection(&error).is_some() => {
-            let error = error_chain(&error);
+            let error = error_chain_to_string(&error);
             warn!(namespace, user = name, error, "failed to write the status of an EtcdUser");
             Ok(())
         }
@@ -336,7 +343,7 @@ pub(super) async fn report_orphaned_users(context: Arc<ReconcileContext>) {
         for user in context.stores.users.state() {
             if let Err(failed) = report_if_orphaned(&context, &user).await {
                 let (namespace, user) = (user.namespace(), user.name_any());
-                let error = error_chain(&failed);
+                let error = error_chain_to_string(&failed);
                 warn!(namespace, user, error, "failed to reconcile an EtcdUser, retrying");
             }
         }

@@ -19,7 +19,7 @@ use crate::{
     },
     backup::{SCHEDULED_ANNOTATION, finished_drill_status},
     cluster::{desired::Desired, identity::DRILL_ANNOTATION},
-    error::{error_chain, permanent_rejection},
+    error::{error_chain_to_string, permanent_rejection},
     execute::{Executor, create_if_missing},
     k8s::quantity,
     observe::{Observed, is_owned_by},
@@ -27,7 +27,7 @@ use crate::{
     validate::image_repository,
 };
 
-const NO_BACKUP_MESSAGE: &str =
+const NO_BACKUP_FOR_DRILL_MESSAGE: &str =
     "this cluster has no completed EtcdBackup for a restore drill; create a new backup";
 
 impl Executor<'_> {
@@ -54,7 +54,7 @@ impl Executor<'_> {
             existing.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()))
         };
         let Some(backup) = named.or_else(latest) else {
-            return Ok(failed(backup, NO_BACKUP_MESSAGE.to_owned()));
+            return Ok(failed(backup, NO_BACKUP_FOR_DRILL_MESSAGE.to_owned()));
         };
         let has_keys =
             self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
@@ -75,7 +75,7 @@ impl Executor<'_> {
             }
             Ok(false) => {}
             Err(error) if permanent_rejection(&error).is_some() => {
-                let why = error_chain(&error);
+                let why = error_chain_to_string(&error);
                 return Ok(failed(&backup, format!("failed to create EtcdCluster {name}: {why}")));
             }
             Err(error) => return Err(error),
@@ -93,7 +93,7 @@ impl Executor<'_> {
     }
 
     fn is_own_completed_backup(&self, backup: &EtcdBackup) -> bool {
-        let own = Some(self.desired.identity.full_name());
+        let own = Some(self.desired.identity.namespace_name_and_uid());
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
@@ -116,14 +116,14 @@ fn build_drill_cluster(
     let mut spec = of.spec.clone();
     spec.size = 1;
     // Use the version in effect, because the one in the spec may have been rejected.
-    let (version, image) = match newer_backup_version(backup, desired.version) {
+    let (version, image) = match backup_version_if_too_new(backup, desired.version) {
         Some(later) => (later, image_repository(&desired.image)),
         None => (desired.version, desired.image.as_str()),
     };
     spec.version = version.to_string();
     spec.image = image.to_owned();
     // A new cluster gets the current defaults, so set the quota explicitly to fit the source's data.
-    spec.options.quota_backend_bytes = Some(desired.options.quota_bytes());
+    spec.options.quota_backend_bytes = Some(desired.options.effective_quota_bytes());
     spec.storage.retention_policy = RetentionPolicy::Delete;
     // Use the actual volume size and class, because a change in the spec may have been rejected.
     let has = observed.status.volume_size.as_ref();
@@ -135,7 +135,7 @@ fn build_drill_cluster(
     let identity_secret_ref = spec.backup.take().and_then(|it| it.identity_secret_ref);
     (spec.maintenance, spec.client_service) = (None, None);
     remove_labels_and_affinity(&mut spec.pod_template);
-    remove_external_exposure(&mut spec.pod_template);
+    isolate_drill_pod(&mut spec.pod_template);
     let status = backup.status.as_ref();
     if status.is_some_and(|it| it.authentication == Some(true)) {
         // The backup has authentication enabled, even if the source cluster has since disabled it.
@@ -160,7 +160,7 @@ fn build_drill_cluster(
 }
 
 /// If etcd version `than` is too old to restore `backup`, as after a downgrade, returns the version that wrote it.
-fn newer_backup_version(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
+fn backup_version_if_too_new(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     than.check_can_restore(made).err().map(|it| it.made)
 }
@@ -180,7 +180,7 @@ fn remove_labels_and_affinity(template: &mut PodTemplate) {
 /// Removes settings through which the drill (restore test) pod could receive the real cluster's traffic: host
 /// networking, and sidecars and lifecycle hooks, which may register the pod with an external service. Also removes
 /// readiness gates, which may wait for such a registration. Keeps plain init containers, which etcd may need.
-fn remove_external_exposure(template: &mut PodTemplate) {
+fn isolate_drill_pod(template: &mut PodTemplate) {
     let spec = &mut template.spec;
     spec.remove("hostNetwork");
     spec.remove("readinessGates");

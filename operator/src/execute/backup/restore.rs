@@ -15,7 +15,7 @@ use crate::{
     cluster::identity::RESTORE_ANNOTATION,
     execute::{
         DeferReason, Executor, ObservedVersion, StepResult, WriteFailed, create_agent_pod,
-        write_failed,
+        new_write_error,
     },
     observe::{Observed, first_member_data_dir},
     plan::RestoreStep,
@@ -106,7 +106,7 @@ impl Executor<'_> {
         let pod = with_pull_policy(pod, self.agent_pull_policy);
         let name = restore_pod_name(&self.desired.identity);
         let made = create_agent_pod(&self.namespaced_api(), pod, &self.desired.resources).await;
-        made.map_err(|source| write_failed("create", "Pod", name, source))?;
+        made.map_err(|source| new_write_error("create", "Pod", name, source))?;
         Ok(Ok(()))
     }
 

@@ -11,10 +11,11 @@ use tracing::warn;
 use crate::{
     api::{ClusterReference, DrillStatus, EtcdBackup, EtcdBackupSpec, EtcdCluster},
     backup::SCHEDULED_ANNOTATION,
-    error::{error_chain, permanent_rejection},
+    error::{error_chain_to_string, permanent_rejection},
     execute::{Executor, WriteFailed, create_if_missing, delete_by_uid, force_delete},
     observe::{
-        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed, before_restore_annotation,
+        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed,
+        before_restore_annotation_value,
     },
     plan::{BackupReason, Task},
     resources::{
@@ -38,7 +39,7 @@ pub(crate) enum TaskResult {
 }
 
 impl TaskResult {
-    fn record_in(self, observed: &mut Observed) {
+    fn record_in_observed_state(self, observed: &mut Observed) {
         match (self, &mut observed.backups) {
             (Self::Scheduled(time), Some(backups)) => backups.scheduled = Some(time),
             (Self::Drill(status), Some(backups)) => backups.drill = status,
@@ -53,9 +54,9 @@ impl TaskResult {
 }
 
 /// Returns `observed` with the tasks' `results` recorded in it. The status is computed from the returned state.
-pub(crate) fn state_after_tasks(mut observed: Observed, results: Vec<TaskResult>) -> Observed {
+pub(crate) fn with_task_results(mut observed: Observed, results: Vec<TaskResult>) -> Observed {
     for result in results {
-        result.record_in(&mut observed);
+        result.record_in_observed_state(&mut observed);
     }
     observed
 }
@@ -71,7 +72,7 @@ impl Executor<'_> {
         observed: &mut Observed,
     ) -> Result<(), WriteFailed> {
         for result in self.execute_tasks(tasks, observed).await? {
-            result.record_in(observed);
+            result.record_in_observed_state(observed);
         }
         Ok(())
     }
@@ -89,7 +90,8 @@ impl Executor<'_> {
             match self.run_task(task, observed).await {
                 Ok(result) => results.extend(result),
                 Err(error) => {
-                    let (cluster, why) = (&self.desired.identity.name, error_chain(&error));
+                    let (cluster, why) =
+                        (&self.desired.identity.name, error_chain_to_string(&error));
                     warn!(cluster, %task, why, "task failed and will be retried");
                     let what = match task {
                         Task::BackUp { .. } => "create an EtcdBackup".to_owned(),
@@ -133,7 +135,7 @@ impl Executor<'_> {
                 let clusters = self.namespaced_api::<EtcdCluster>();
                 delete_by_uid(&clusters, cluster, Some(uid.clone())).await?;
             }
-            Task::RefreshConfig { pod, uid } => self.refresh_config(pod, uid).await?,
+            Task::RefreshConfig { pod, uid } => self.trigger_pod_config_refresh(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
                 return Ok(Some(TaskResult::Compared(
                     self.verify_drill_data(observed, backup).await,
@@ -145,7 +147,7 @@ impl Executor<'_> {
 
     /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Skips a recent repeat, which
     /// would otherwise loop while the cache lags or a webhook rejects pod updates.
-    async fn refresh_config(&self, pod: &str, uid: &str) -> kube::Result<()> {
+    async fn trigger_pod_config_refresh(&self, pod: &str, uid: &str) -> kube::Result<()> {
         let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
         if self.memory.is_already_applied(self.cluster, &object, &change, None) {
             return Ok(());
@@ -168,7 +170,7 @@ impl Executor<'_> {
             }
             BackupReason::Restore(source) => (
                 BEFORE_RESTORE_ANNOTATION,
-                before_restore_annotation(source),
+                before_restore_annotation_value(source),
                 Some(source.store.clone()),
             ),
         };

@@ -9,14 +9,14 @@ use tracing::{debug, info};
 use crate::{
     api::{DrillStatus, EtcdBackup},
     backup::finished_drill_status,
-    error::error_chain,
-    etcd::{CallFailed, KvHash, MemberClient},
+    error::error_chain_to_string,
+    etcd::{EtcdCallError, KvHash, MemberClient},
     execute::Executor,
     observe::Observed,
 };
 
 #[derive(Debug, PartialEq, Eq)]
-enum HashComparison {
+enum DrillHashComparison {
     Same,
     /// The restored data differs from the backup. Holds the explanation.
     Differs(String),
@@ -44,9 +44,9 @@ impl Executor<'_> {
         let found = found.ok()?;
         info!(cluster, backup, ?found, "compared the drill with its backup");
         let result = match found {
-            HashComparison::Same => Ok(None),
-            HashComparison::Unknown(why) => Ok(Some(why)),
-            HashComparison::Differs(how) => Err(how),
+            DrillHashComparison::Same => Ok(None),
+            DrillHashComparison::Unknown(why) => Ok(Some(why)),
+            DrillHashComparison::Differs(how) => Err(how),
         };
         let now = self.backend.clock.now();
         Some(finished_drill_status(DrillStatus::default(), backup, result, now))
@@ -56,12 +56,12 @@ impl Executor<'_> {
         &self,
         observed: &Observed,
         backup: &str,
-    ) -> Result<HashComparison, String> {
+    ) -> Result<DrillHashComparison, String> {
         let backups: Api<EtcdBackup> = self.namespaced_api();
         let found = backups.get_opt(backup).await;
-        let status = found.map_err(|error| error_chain(&error))?.and_then(|it| it.status);
+        let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
-            return Ok(HashComparison::Unknown(format!(
+            return Ok(DrillHashComparison::Unknown(format!(
                 "{DRILL_PASSED_MESSAGE}, but its keys could not be compared because EtcdBackup {backup} no \
                  longer exists"
             )));
@@ -72,28 +72,28 @@ impl Executor<'_> {
         let compacted = status.and_then(|it| it.compact_revision);
         let restored = match compact_and_hash(&member, revision, compacted).await {
             Ok(restored) => restored,
-            Err(CallFailed::Compacted) => {
-                return Ok(HashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned()));
+            Err(EtcdCallError::Compacted) => {
+                return Ok(DrillHashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned()));
             }
-            Err(CallFailed::Undecided(after)) => {
+            Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
                     "{DRILL_PASSED_MESSAGE}, but comparing its keys timed out after {after:?}"
                 );
-                return Ok(HashComparison::Unknown(why));
+                return Ok(DrillHashComparison::Unknown(why));
             }
-            Err(refused @ CallFailed::Refused { code: Code::OutOfRange, .. }) => {
-                return Ok(HashComparison::Differs(format!(
+            Err(refused @ EtcdCallError::Refused { code: Code::OutOfRange, .. }) => {
+                return Ok(DrillHashComparison::Differs(format!(
                     "backup {backup} does not contain revision {revision}: {refused}"
                 )));
             }
-            Err(failed) => return Err(error_chain(&failed)),
+            Err(failed) => return Err(error_chain_to_string(&failed)),
         };
         Ok(if compacted != Some(restored.compact_revision) {
-            HashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned())
+            DrillHashComparison::Unknown(HISTORY_COMPACTED_MESSAGE.to_owned())
         } else if restored.hash == hash {
-            HashComparison::Same
+            DrillHashComparison::Same
         } else {
-            HashComparison::Differs(format!(
+            DrillHashComparison::Differs(format!(
                 "the keys that were restored from {backup} are not those that were backed up: their hash at revision {revision} is {}, expected {hash}",
                 restored.hash
             ))
@@ -107,7 +107,7 @@ async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,
     compacted: Option<i64>,
-) -> Result<KvHash, CallFailed> {
+) -> Result<KvHash, EtcdCallError> {
     if let Some(to) = compacted.filter(|it| *it > 0) {
         member.compact(to).await?;
     }

@@ -10,14 +10,14 @@ use kube::ResourceExt;
 use crate::{
     agent::protocol::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
-    resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::POD_HASH_ANNOTATION},
+    resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
 /// A log archiver that becomes ready stays ready at least this long. Used to tell whether an archiver was ever ready.
-const MIN_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
+const MIN_ARCHIVER_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ArchiverView {
+pub struct LogArchiverPodView {
     pub uid: String,
     /// The pod's `deletionTimestamp`. On an unreachable node, the pod outlives this time and still shows as ready.
     pub gone_by: Option<Timestamp>,
@@ -37,7 +37,7 @@ pub struct ArchiverView {
     pub ip: Option<String>,
 }
 
-impl ArchiverView {
+impl LogArchiverPodView {
     pub(in crate::observe) fn from_pod(pod: &Pod) -> Self {
         let status = pod.status.clone().unwrap_or_default();
         let own = status.container_statuses.iter().flatten().find(|it| it.name == AGENT_CONTAINER);
@@ -50,7 +50,7 @@ impl ArchiverView {
         // The previous container's exit is outdated once the running one has been ready.
         let started = running.and_then(|it| it.started_at.as_ref());
         let was_ready = started.zip(changed).is_some_and(|(started, changed)| {
-            changed.0.duration_since(started.0) >= MIN_READY_PERIOD
+            changed.0.duration_since(started.0) >= MIN_ARCHIVER_READY_PERIOD
         });
         let ended = own.and_then(last_termination).filter(|_| !is_storing && !was_ready);
         let wants_backup = ended.filter(|it| it.exit_code == i32::from(EXIT_NEEDS_BACKUP));
@@ -58,7 +58,7 @@ impl ArchiverView {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
             ip: status.pod_ip.clone().filter(|_| running.is_some()),
-            made_from: pod.annotations().get(POD_HASH_ANNOTATION).cloned(),
+            made_from: pod.annotations().get(ARCHIVER_POD_HASH_ANNOTATION).cloned(),
             silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !is_storing),
             why: ended
                 .and_then(|it| it.message.clone())
@@ -78,7 +78,7 @@ impl ArchiverView {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ContinuousBackupView {
     /// The log archiver pod, if it exists.
-    pub follower: Option<ArchiverView>,
+    pub follower: Option<LogArchiverPodView>,
     /// Hash of the desired configuration of the log archiver pod. `None` while that configuration is not known.
     pub made_from: Option<String>,
     /// The value of `status.backup.continuous` as last written to the EtcdCluster.
@@ -95,7 +95,7 @@ impl ContinuousBackupView {
     pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
 
     pub(super) fn new(
-        archiver: Option<ArchiverView>,
+        archiver: Option<LogArchiverPodView>,
         stalled_since: Option<Timestamp>,
         status: &EtcdClusterStatus,
     ) -> Self {
@@ -122,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    fn view(container: Value) -> ArchiverView {
+    fn view(container: Value) -> LogArchiverPodView {
         let mut status = json!({"name": "agent", "image": "", "imageID": "", "restartCount": 1});
         for (field, value) in container.as_object().expect("fields") {
             status[field] = value.clone();
@@ -137,7 +137,7 @@ mod tests {
                 "conditions": [{"type": "ContainersReady", "status": "x", "lastTransitionTime": time}],
             },
         });
-        ArchiverView::from_pod(&serde_json::from_value(pod).expect("a pod"))
+        LogArchiverPodView::from_pod(&serde_json::from_value(pod).expect("a pod"))
     }
 
     #[test]

@@ -6,15 +6,15 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::{api::EtcdBackup, cluster::quorum::quorum, observe::Observed};
+use crate::{api::EtcdBackup, cluster::quorum::quorum_size, observe::Observed};
 
 /// Maximum age of the pre-restore backup when the members are stopped. Writes made since that backup may be lost.
-const MAX_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
+const MAX_PRE_RESTORE_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// How long a pre-restore backup stays recent enough while the member pods are still terminating.
-const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
+const BACKUP_AGE_LIMIT_WHILE_STOPPING: SignedDuration = SignedDuration::from_hours(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::observe) struct BackupTimes {
@@ -42,17 +42,19 @@ pub(in crate::observe) fn is_backup_fresh(
     // There have been no writes since quorum was lost.
     let silent = quorum_lost_since(observed);
     let was_last = |silent: Timestamp| silent.duration_since(last.ended) < MEMBER_STOP_TIMEOUT;
-    if observed.replicas() > 0 {
+    if observed.stateful_set_replicas() > 0 {
         // A slow backup is followed by a second one that has the writes made meanwhile. Accept the second even if it is
         // slow too: a third would be no faster.
-        let follows =
-            |before: &BackupTimes| last.created.duration_since(before.ended) < MAX_BACKUP_AGE;
+        let follows = |before: &BackupTimes| {
+            last.created.duration_since(before.ended) < MAX_PRE_RESTORE_BACKUP_AGE
+        };
         let is_second = backups.iter().rev().nth(1).is_some_and(follows);
-        return since(last.created) < MAX_BACKUP_AGE
-            || is_second && since(last.ended) < MAX_BACKUP_AGE
+        return since(last.created) < MAX_PRE_RESTORE_BACKUP_AGE
+            || is_second && since(last.ended) < MAX_PRE_RESTORE_BACKUP_AGE
             || silent.is_some_and(was_last);
     }
-    let is_stopping = !observed.pods.is_empty() && since(last.ended) < POD_DELETION_TIMEOUT;
+    let is_stopping =
+        !observed.pods.is_empty() && since(last.ended) < BACKUP_AGE_LIMIT_WHILE_STOPPING;
     is_stopping || was_last(silent.unwrap_or(now))
 }
 
@@ -63,7 +65,7 @@ fn quorum_lost_since(observed: &Observed) -> Option<Timestamp> {
         voters.clone().filter_map(|it| Some(it.last_seen.as_ref()?.0)).collect();
     silent.sort_unstable();
     let voters = voters.count();
-    silent.get(voters.checked_sub(quorum(voters))?).copied()
+    silent.get(voters.checked_sub(quorum_size(voters))?).copied()
 }
 
 #[cfg(test)]

@@ -19,35 +19,35 @@ use super::agents::is_agent_running;
 use crate::{
     api::EtcdBackup,
     cluster::identity::ClusterIdentity,
-    observe::ArchiverView,
-    resources::backup::{agent_pod::cluster_of_backup, archiver_pod::log_backup_prefix},
+    observe::LogArchiverPodView,
+    resources::backup::{agent_pod::cluster_of_backup, archiver_pod::archiver_backup_name_prefix},
 };
 
 /// Annotation that marks the backup taken before a minor version change of etcd.
 pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 
 /// Namespace and name of a cluster.
-type ObjectKey = (String, String);
+type NamespacedName = (String, String);
 
 /// Shared record of the latest backup of every cluster.
 #[derive(Clone, Default)]
-pub struct LatestBackups {
+pub struct LatestBackupTracker {
     known: Arc<Mutex<LatestBackupsState>>,
     pods: Arc<OnceLock<Store<Pod>>>,
 }
 
 #[derive(Default)]
 struct LatestBackupsState {
-    clusters: BTreeMap<ObjectKey, LatestBackup>,
+    clusters: BTreeMap<NamespacedName, LatestBackup>,
     /// Namespaces and names of the EtcdBackups seen so far in the current relist.
-    listed: BTreeSet<ObjectKey>,
+    listed: BTreeSet<NamespacedName>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
-    stalls: BTreeMap<ObjectKey, (String, Timestamp)>,
+    stalls: BTreeMap<NamespacedName, (String, Timestamp)>,
     /// Per cluster, when the log archiver asked for a full backup: the node's timestamp, and that corrected for skew.
-    requests: BTreeMap<ObjectKey, (Timestamp, Timestamp)>,
+    requests: BTreeMap<NamespacedName, (Timestamp, Timestamp)>,
 }
 
-impl LatestBackups {
+impl LatestBackupTracker {
     pub fn record_backup(&self, backup: &EtcdBackup) {
         self.lock().cluster_entry(backup).record_backup(backup);
     }
@@ -94,7 +94,7 @@ impl LatestBackups {
     ///
     /// `reported` comes from the node's clock. If that clock is ahead, the backup looks older than the request that it
     /// answers, and the operator would take the backup again once it has been pruned.
-    pub(super) fn clamp_request_time(
+    pub(super) fn clamp_backup_request_time(
         &self,
         identity: &ClusterIdentity,
         reported: Option<Timestamp>,
@@ -117,7 +117,7 @@ impl LatestBackups {
         &self,
         identity: &ClusterIdentity,
         is_enabled: bool,
-        pod: Option<&ArchiverView>,
+        pod: Option<&LogArchiverPodView>,
     ) -> Option<Timestamp> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let stalls = &mut self.lock().stalls;
@@ -136,10 +136,10 @@ impl LatestBackups {
 
     /// Returns the cluster's latest backup. Backups of an earlier cluster with the same name do not count.
     #[must_use]
-    pub fn for_cluster(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
+    pub fn latest_for_cluster(&self, identity: &ClusterIdentity) -> Option<LatestBackup> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let mut latest = self.lock().clusters.get(&key)?.clone();
-        let own = identity.full_name();
+        let own = identity.namespace_name_and_uid();
         if latest.cluster.as_ref().is_some_and(|it| *it != own) {
             latest = LatestBackup {
                 failing: latest.failing,
@@ -204,7 +204,7 @@ impl LatestBackup {
         let Some(status) = &backup.status else { return };
         let Some(created) = backup.creation_timestamp().map(|it| it.0) else { return };
         let name = backup.name_any();
-        if name.starts_with(&log_backup_prefix(&backup.spec.cluster_ref.name)) {
+        if name.starts_with(&archiver_backup_name_prefix(&backup.spec.cluster_ref.name)) {
             self.for_log.insert(created);
         } else if status.completed.is_some() {
             self.last_other = self.last_other.max(Some(created));
@@ -326,7 +326,7 @@ mod tests {
         let lost = made("lost", json!({"phase": "Running", "attempts": 1}));
         let done = json!({"phase": "Completed", "completed": "2026-12-20T06:01:00Z"});
         let done = made("done", done);
-        let known = LatestBackups::default();
+        let known = LatestBackupTracker::default();
         let upgrades = || {
             let latest = known.lock().clusters.values().next().cloned();
             let upgrades = latest.unwrap_or_default().upgrades;
@@ -349,7 +349,7 @@ mod tests {
     fn backup_is_running_while_its_container_runs() {
         let identity = ClusterIdentity::example();
         let (store, mut writer) = kube::runtime::reflector::store();
-        let known = LatestBackups::default();
+        let known = LatestBackupTracker::default();
         known.set_pod_cache(store);
         for (state, is_read) in [("waiting", false), ("running", true), ("terminated", false)] {
             let pod: Pod = serde_json::from_value(json!({
@@ -393,14 +393,15 @@ mod tests {
     fn stall_is_tracked_across_pods_until_archiving_resumes_or_is_disabled() {
         let identity = ClusterIdentity::example();
         let at = |second| Timestamp::from_second(second).ok();
-        let silent =
-            |second| Some(ArchiverView { silent_since: at(second), ..ArchiverView::default() });
-        let known = LatestBackups::default();
+        let silent = |second| {
+            Some(LogArchiverPodView { silent_since: at(second), ..LogArchiverPodView::default() })
+        };
+        let known = LatestBackupTracker::default();
         for (is_enabled, pod, expected) in [
             (true, silent(1), at(1)),
             (true, None, at(1)),
             (true, silent(80), at(1)),
-            (true, Some(ArchiverView::default()), None),
+            (true, Some(LogArchiverPodView::default()), None),
             (true, silent(200), at(200)),
             (false, None, None),
             (true, silent(300), at(300)),
@@ -427,7 +428,7 @@ mod tests {
 
     #[test]
     fn a_request_from_a_node_whose_clock_is_ahead_keeps_the_time_of_its_first_observation() {
-        let (identity, known) = (ClusterIdentity::example(), LatestBackups::default());
+        let (identity, known) = (ClusterIdentity::example(), LatestBackupTracker::default());
         let at = |second| Timestamp::from_second(second).expect("a time");
         for (reported, now, expected) in [
             (Some(5), 9, Some(5)),
@@ -437,7 +438,7 @@ mod tests {
             (Some(340), 220, Some(220)),
         ] {
             assert_eq!(
-                known.clamp_request_time(&identity, reported.map(at), at(now)),
+                known.clamp_backup_request_time(&identity, reported.map(at), at(now)),
                 expected.map(at)
             );
         }

@@ -12,7 +12,7 @@ mod skip_backup;
 
 use jiff::Timestamp;
 
-use super::{ContinuousBackupView, LatestBackup, Stores};
+use super::{ContinuousBackupView, LatestBackup, ObjectCaches};
 use crate::{
     api::{BackupOptions, DrillStatus, EtcdCluster, EtcdClusterStatus, version::EtcdVersion},
     cluster::{desired::Desired, identity::ClusterIdentity},
@@ -39,7 +39,7 @@ impl BackupsView {
     /// Builds the backup state from the caches and the cluster's status. `None` if backups are not configured or the
     /// cluster is stopped.
     pub(crate) fn from_caches(
-        stores: &Stores,
+        stores: &ObjectCaches,
         cluster: &EtcdCluster,
         desired: &Desired,
         status: &EtcdClusterStatus,
@@ -54,7 +54,7 @@ impl BackupsView {
         let mut archiver = stores.archiver_pod(identity).filter(|_| is_enabled);
         if let Some(archiver) = &mut archiver {
             archiver.wants_backup =
-                tracker.clamp_request_time(identity, archiver.wants_backup, now);
+                tracker.clamp_backup_request_time(identity, archiver.wants_backup, now);
         }
         let stalled_since = tracker.track_archiver_stall(identity, is_enabled, archiver.as_ref());
         let log = ContinuousBackupView::new(archiver, stalled_since, status);
@@ -65,7 +65,7 @@ impl BackupsView {
         let options = cluster.spec.backup.clone()?;
         let created = cluster.metadata.creation_timestamp.as_ref();
         let known = status.backup.as_ref();
-        let mut latest = stores.latest_backups.for_cluster(&desired.identity);
+        let mut latest = stores.latest_backups.latest_for_cluster(&desired.identity);
         // The status still records a backup whose EtcdBackup was deleted.
         if let Some((known, time)) = known.and_then(|it| Some((it, it.time.as_ref()?.0)))
             && latest.as_ref().and_then(|it| it.time).is_none_or(|it| it < time)
@@ -81,7 +81,7 @@ impl BackupsView {
             options,
             since: created.map(|it| it.0),
             scheduled: known.and_then(|it| it.scheduled.as_ref()).map(|it| it.0),
-            before_upgrade: pending_upgrade_backup(desired, status, latest.as_ref()),
+            before_upgrade: backup_blocking_upgrade(desired, status, latest.as_ref()),
             latest,
             drill: known.and_then(|it| it.drill.clone()).unwrap_or_default(),
         })
@@ -89,7 +89,7 @@ impl BackupsView {
 }
 
 /// Returns the name of the backup that must complete before the first member moves to another minor release.
-fn pending_upgrade_backup(
+fn backup_blocking_upgrade(
     desired: &Desired,
     status: &EtcdClusterStatus,
     latest: Option<&LatestBackup>,
@@ -101,12 +101,12 @@ fn pending_upgrade_backup(
     if !leaves {
         return None;
     }
-    missing_upgrade_backup(&desired.identity, target, &latest.cloned().unwrap_or_default())
+    awaited_backup_for_version(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
 /// Returns the name of the pre-upgrade backup that the change to etcd version `to` is waiting for, or `None` if that
 /// backup is complete. A backup from an earlier change to `to` is not reused, because it lacks later writes.
-fn missing_upgrade_backup(
+fn awaited_backup_for_version(
     identity: &ClusterIdentity,
     to: EtcdVersion,
     latest: &LatestBackup,
@@ -137,7 +137,7 @@ mod tests {
         let mut latest = LatestBackup::default();
         let (up, down) = ("3.6.17".parse(), "3.5.36".parse());
         let (up, down) = (up.expect("a version"), down.expect("a version"));
-        let awaited = |to, latest: &LatestBackup| missing_upgrade_backup(&identity, to, latest);
+        let awaited = |to, latest: &LatestBackup| awaited_backup_for_version(&identity, to, latest);
         let ways = [
             (up, "demo-to-3-6-ab12"),
             (down, "demo-to-3-5-ab12"),

@@ -9,25 +9,25 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
     freshness::{BackupTimes, is_backup_fresh},
-    skip_backup::may_skip_backup,
+    skip_backup::may_skip_pre_restore_backup,
 };
 use crate::{
     agent::protocol::{
-        CERTIFICATES_REQUIRED_MESSAGE, LATEST_BACKUP, LATEST_TARGET, MISSING_IDENTITY_MESSAGE,
-        NO_AGENT_IMAGE_MESSAGE,
+        CERTIFICATES_REQUIRED_MESSAGE, LATEST_BACKUP, LATEST_RESTORE_TARGET,
+        MISSING_IDENTITY_MESSAGE, NO_AGENT_IMAGE_MESSAGE,
     },
     api::{
         BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
         EtcdCluster, RestorePhase, SecretReference, legacy_messages,
-        restore_target::{InvalidRestoreTarget, RestoreTarget, TARGET_PREFIX},
+        restore_target::{InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget},
         version::EtcdVersion,
     },
     cluster::{
         desired::{Desired, RestoreSource},
         identity::{ClusterIdentity, DATA_MOUNT, DRILL_ANNOTATION, RESTORE_ANNOTATION, data_dir},
     },
-    error::error_chain,
-    observe::{AgentPod, Observed, Stores, parse_member_id},
+    error::error_chain_to_string,
+    observe::{AgentPod, ObjectCaches, Observed, parse_member_id},
     resources::member_config,
 };
 
@@ -36,36 +36,36 @@ pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 /// The oldest etcd version for which the operator restores backups. An older `etcdutl` cannot raise the revision during
 /// a restore, so watchers would see revisions go backwards.
-const MIN_RESTORE_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 };
+const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 };
 
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
-const BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
+const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
 /// A pre-restore backup counts for a restore request only if it was created at most this long before the request.
-const REQUEST_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+const BACKUP_BEFORE_REQUEST_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
 const SKIP_BACKUP_SUFFIX: &str = "anyway";
 
 /// Prefix of the optional timestamp in the `restore` annotation. It limits the restore to the outage that began then.
-pub(crate) const OUTAGE_PREFIX: &str = "outage-";
+pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
 
 /// Returns the value of the `before-restore` annotation, which ties a pre-restore backup to one restore. The value
 /// includes the current etcd cluster ID, so that a second restore takes a new pre-restore backup.
-pub(crate) fn before_restore_annotation(source: &RestoreSource) -> String {
+pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
 }
 
 /// Whether an in-place restore has already configured member 0 to start from the restored data.
-pub(crate) fn has_restore_started(identity: &ClusterIdentity, observed: &Observed) -> bool {
+pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &Observed) -> bool {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let (Some(replaces), Some(backup)) =
         (claim.and_then(|it| it.replaces.as_ref()), claim.and_then(|it| it.restored.as_ref()))
     else {
         return false;
     };
-    let (_, member) = identity.restored_ids(backup, Some(replaces));
+    let (_, member) = identity.restored_cluster_and_member_id(backup, Some(replaces));
     let mut files = observed.config.iter().flat_map(|files| files.values());
     observed.status.cluster_id.as_ref() == Some(replaces)
         && files.any(|file| member_config::member_id(file) == Some(member))
@@ -76,7 +76,7 @@ pub(crate) fn first_member_data_dir(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> Option<String> {
-    let (name, mut members) = (identity.member(0), observed.status.members.iter());
+    let (name, mut members) = (identity.member_name(0), observed.status.members.iter());
     let id = &members.find(|it| it.name == name)?.id;
     let dir = data_dir(parse_member_id(id)?);
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
@@ -84,10 +84,10 @@ pub(crate) fn first_member_data_dir(
 
 /// Returns the directory on member 0's volume with the old data that a previous in-place restore replaced. Returns
 /// `None` if that restore never finished, because the cluster then still uses the directory.
-fn replaced_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
+fn pre_restore_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) =
-        identity.restored_ids(claim.restored.as_ref()?, claim.replaces.as_ref());
+        identity.restored_cluster_and_member_id(claim.restored.as_ref()?, claim.replaces.as_ref());
     let is_this = observed.status.cluster_id == Some(format!("{cluster:x}"));
     let in_use = [first_member_data_dir(identity, observed)?, format!("{member:016x}")];
     let folder = claim.backed_up.clone().filter(|_| is_this);
@@ -123,7 +123,7 @@ impl Observed {
         let error = self.restore.as_ref().and_then(|it| it.source.as_ref().err());
         match &self.restore_request {
             Some(request) => request.is_source_unknown,
-            None => error.is_some_and(|it| legacy_messages::is_transient(it)),
+            None => error.is_some_and(|it| legacy_messages::is_api_request_failure(it)),
         }
     }
 }
@@ -138,7 +138,7 @@ enum RestoreSourceError {
 
 impl RestoreSourceError {
     fn from_api_error(action: &str, error: &kube::Error) -> Self {
-        Self::Transient(format!("failed to {action}: {}", error_chain(error)))
+        Self::Transient(format!("failed to {action}: {}", error_chain_to_string(error)))
     }
 
     fn into_message(self) -> String {
@@ -166,7 +166,7 @@ pub enum PreRestoreBackup {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct ParsedRequest<'a> {
+struct ParsedRestoreAnnotation<'a> {
     backup: &'a str,
     anyway: bool,
     /// If set, the restore may run only during the outage that began at this time. Suggested commands include it.
@@ -175,22 +175,25 @@ struct ParsedRequest<'a> {
 
 /// Parses `value`, the `restore` annotation. Returns `None` if the annotation is for an etcd cluster ID other than
 /// `cluster`. A restore changes the cluster ID, so a completed request also yields `None`.
-fn parse_request<'a>(value: &'a str, cluster: &str) -> Option<Result<ParsedRequest<'a>, String>> {
+fn parse_restore_annotation<'a>(
+    value: &'a str,
+    cluster: &str,
+) -> Option<Result<ParsedRestoreAnnotation<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
-    let time = |text: &str| text.strip_prefix(OUTAGE_PREFIX)?.parse::<Timestamp>().ok();
+    let time = |text: &str| text.strip_prefix(OUTAGE_TIME_PREFIX)?.parse::<Timestamp>().ok();
     match parts.as_slice() {
         [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster => None,
         [id, backup] if *id == cluster && !backup.is_empty() => {
-            Some(Ok(ParsedRequest { backup, anyway: false, outage: None }))
+            Some(Ok(ParsedRestoreAnnotation { backup, anyway: false, outage: None }))
         }
         [id, backup, SKIP_BACKUP_SUFFIX] if *id == cluster && !backup.is_empty() => {
-            Some(Ok(ParsedRequest { backup, anyway: true, outage: None }))
+            Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: None }))
         }
         [id, backup, SKIP_BACKUP_SUFFIX, outage]
             if *id == cluster && !backup.is_empty() && time(outage).is_some() =>
         {
-            Some(Ok(ParsedRequest { backup, anyway: true, outage: time(outage) }))
+            Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}: to restore an \
@@ -218,12 +221,12 @@ fn with_decryption_keys(
 
 /// Returns the last full backup before the restore target `to`, or the oldest backup if all are later. The operator
 /// uses the result to estimate the disk space and the etcd version that the restore needs.
-fn base_backup_for<'a>(
+fn nearest_full_backup<'a>(
     backups: &'a [EtcdBackup],
     identity: &ClusterIdentity,
     to: Option<RestoreTarget>,
 ) -> Option<&'a EtcdBackupStatus> {
-    let name = Some(identity.full_name());
+    let name = Some(identity.namespace_name_and_uid());
     let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
     let completed = |it: &&EtcdBackupStatus| it.completed.as_ref().map(|it| it.0);
     let own = own.filter(|it| completed(it).is_some());
@@ -237,7 +240,7 @@ fn base_backup_for<'a>(
 
 pub struct RestoreResolver<'a> {
     pub kube: &'a Client,
-    pub stores: &'a Stores,
+    pub stores: &'a ObjectCaches,
     pub cluster: &'a EtcdCluster,
     pub desired: &'a Desired,
     /// Whether the operator knows which container image to run in the restore pod.
@@ -246,7 +249,11 @@ pub struct RestoreResolver<'a> {
 
 impl RestoreResolver<'_> {
     /// Returns the requested restore, if any.
-    pub async fn observe(&self, observed: &Observed, now: Timestamp) -> Option<RestoreView> {
+    pub async fn observe_restore(
+        &self,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Option<RestoreView> {
         self.observe_requested_restore(observed, now).await.0
     }
 
@@ -262,7 +269,9 @@ impl RestoreResolver<'_> {
             return (source.map(|it| self.build_view(it, PreRestoreBackup::Done)), None);
         };
         let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
-        let Some((value, parsed)) = value.and_then(|it| Some((it, parse_request(it, id)?))) else {
+        let Some((value, parsed)) =
+            value.and_then(|it| Some((it, parse_restore_annotation(it, id)?)))
+        else {
             return (None, None);
         };
         let outage = parsed.as_ref().ok().and_then(|it| it.outage);
@@ -274,7 +283,7 @@ impl RestoreResolver<'_> {
             return (None, Some(request));
         }
         let since = recorded.and_then(|it| it.requested_at.as_ref()).map_or(now, |it| it.0);
-        let view = match self.resolve_in_place(id, parsed, observed, (since, now)).await {
+        let view = match self.resolve_in_place_restore(id, parsed, observed, (since, now)).await {
             Ok((source, first, reason)) => {
                 request.backup_reason = reason;
                 self.build_view(Ok(source), first)
@@ -295,15 +304,19 @@ impl RestoreResolver<'_> {
         let source = match source {
             _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
             // A drill cluster has no watchers, so it needs no revision bump.
-            _ if self.desired.version < MIN_RESTORE_VERSION && !self.is_drill() => Err(format!(
-                "restoring requires etcd {MIN_RESTORE_VERSION} or later: raise spec.version"
-            )),
+            _ if self.desired.version < MIN_ETCD_VERSION_FOR_RESTORE
+                && !self.is_drill_cluster() =>
+            {
+                Err(format!(
+                    "restoring requires etcd {MIN_ETCD_VERSION_FOR_RESTORE} or later: raise spec.version"
+                ))
+            }
             source => source.map_err(RestoreSourceError::into_message),
         };
-        RestoreView { source, pod: self.stores.restore_pod(&self.desired.identity), first }
+        RestoreView { source, pod: self.stores.restore_pod_view(&self.desired.identity), first }
     }
 
-    fn is_drill(&self) -> bool {
+    fn is_drill_cluster(&self) -> bool {
         self.cluster.annotations().contains_key(DRILL_ANNOTATION)
     }
 
@@ -336,7 +349,7 @@ impl RestoreResolver<'_> {
                 self.resolve_backup(named.unwrap_or_default()).await
             }
         };
-        let exact = self.is_drill();
+        let exact = self.is_drill_cluster();
         let to = restore.restore_target();
         let keys = restore.identity_secret_ref.clone().or_else(|| self.decryption_secret());
         let found =
@@ -350,10 +363,10 @@ impl RestoreResolver<'_> {
 
     /// Resolves the source of an in-place restore and the state of the pre-restore backup. `since` is the time of the
     /// request.
-    async fn resolve_in_place(
+    async fn resolve_in_place_restore(
         &self,
         id: &str,
-        parsed: Result<ParsedRequest<'_>, String>,
+        parsed: Result<ParsedRestoreAnnotation<'_>, String>,
         observed: &Observed,
         (since, now): (Timestamp, Timestamp),
     ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError>
@@ -361,21 +374,21 @@ impl RestoreResolver<'_> {
         let parsed = parsed?;
         let source = RestoreSource {
             replaces: Some(id.to_owned()),
-            backed_up: replaced_data_dir(&self.desired.identity, observed),
-            ..match parsed.backup.strip_prefix(TARGET_PREFIX) {
+            backed_up: pre_restore_data_dir(&self.desired.identity, observed),
+            ..match parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX) {
                 Some(target) => self.resolve_point_in_time(target, parsed.backup).await?,
                 None => self.resolve_backup(parsed.backup).await?,
             }
         };
-        if has_restore_started(&self.desired.identity, observed) {
+        if has_member_0_been_restored(&self.desired.identity, observed) {
             // The old data is no longer served, so it cannot be backed up.
             return Ok((source, PreRestoreBackup::Done, None));
         }
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
-        let first = self.pre_restore_backup(&source, observed, (since, now)).await;
+        let first = self.pre_restore_backup_state(&source, observed, (since, now)).await;
         let is_saved = matches!(first, Ok((PreRestoreBackup::Done, _)));
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
-        if parsed.anyway && may_skip_backup(is_saved, reason, &source, observed) {
+        if parsed.anyway && may_skip_pre_restore_backup(is_saved, reason, &source, observed) {
             let source = RestoreSource { unsaved: !is_saved, ..source };
             return Ok((source, PreRestoreBackup::Done, None));
         }
@@ -389,7 +402,7 @@ impl RestoreResolver<'_> {
         value: &str,
     ) -> Result<RestoreSource, RestoreSourceError> {
         let (to, name) = match target.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
-            true => (None, LATEST_TARGET),
+            true => (None, LATEST_RESTORE_TARGET),
             false => {
                 (Some(target.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), value)
             }
@@ -399,12 +412,12 @@ impl RestoreResolver<'_> {
             return Err(why.to_owned().into());
         };
         let backups = self.list_managed_backups().await?;
-        let base = base_backup_for(&backups, &self.desired.identity, to);
+        let base = nearest_full_backup(&backups, &self.desired.identity, to);
         let mut statuses = backups.iter().filter_map(|it| it.status.as_ref());
         let encrypts = options.encryption.is_some() || options.identity_secret_ref.is_some();
         Ok(RestoreSource {
             store: options.store.clone(),
-            cluster: self.desired.identity.full_name(),
+            cluster: self.desired.identity.namespace_name_and_uid(),
             backup: name.to_owned(),
             to,
             size: base.and_then(|it| it.size),
@@ -423,13 +436,13 @@ impl RestoreResolver<'_> {
             .items)
     }
 
-    async fn pre_restore_backup(
+    async fn pre_restore_backup_state(
         &self,
         source: &RestoreSource,
         observed: &Observed,
         (since, now): (Timestamp, Timestamp),
     ) -> Result<(PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError> {
-        let (identity, before) = (&self.desired.identity, before_restore_annotation(source));
+        let (identity, before) = (&self.desired.identity, before_restore_annotation_value(source));
         let known = self.list_managed_backups().await?;
         let is_for_this = |it: &&EtcdBackup| {
             it.annotations().get(BEFORE_RESTORE_ANNOTATION).is_some_and(|it| *it == before)
@@ -444,7 +457,7 @@ impl RestoreResolver<'_> {
         let made: Vec<BackupTimes> =
             known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
         let is_of_earlier_request =
-            created.is_none_or(|it| since.duration_since(it) > REQUEST_GRACE_PERIOD);
+            created.is_none_or(|it| since.duration_since(it) > BACKUP_BEFORE_REQUEST_TOLERANCE);
         Ok(match status.phase {
             BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
                 (PreRestoreBackup::Done, None)
@@ -453,7 +466,8 @@ impl RestoreResolver<'_> {
             BackupPhase::Failed if is_of_earlier_request => (missing, None),
             // A backup fails permanently one hour after its creation.
             BackupPhase::Failed
-                if created.is_none_or(|it| now.duration_since(it) > BACKUP_RETRY_DELAY) =>
+                if created
+                    .is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY) =>
             {
                 (missing, None)
             }
@@ -484,14 +498,14 @@ impl RestoreResolver<'_> {
         {
             return Ok(found);
         }
-        self.check_compatible(name, &status)?;
+        self.check_backup_is_restorable(name, &status)?;
         let is_encrypted = status.is_encrypted();
         match (status.phase, status.store, status.cluster) {
             (BackupPhase::Completed, Some(store), Some(cluster)) => {
                 let today = self.current_backup_options().await?;
                 // About every second drill also tests the continuous backup's log. The hash decides, because under
                 // steady writes all revisions may be odd.
-                let through_log = self.is_drill()
+                let through_log = self.is_drill_cluster()
                     && today.as_ref().is_some_and(|it| it.continuous.is_some())
                     && status.hash.is_some_and(|it| it % 2 == 0);
                 // Prefer the current store settings: the credentials used for the backup may be gone.
@@ -522,7 +536,7 @@ impl RestoreResolver<'_> {
 
     /// Returns the current `spec.backup`. A restore test's temporary cluster uses that of the cluster under test.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
-        if !self.is_drill() {
+        if !self.is_drill_cluster() {
             return Ok(self.cluster.spec.backup.clone());
         }
         let owners = self.cluster.metadata.owner_references.iter().flatten();
@@ -569,7 +583,11 @@ impl RestoreResolver<'_> {
 
     /// Checks, before any member is stopped, that this cluster can use the backup. The backup must not be from a later
     /// minor release of etcd. If the backup has authentication enabled, the cluster must require client certificates.
-    fn check_compatible(&self, name: &str, status: &EtcdBackupStatus) -> Result<(), String> {
+    fn check_backup_is_restorable(
+        &self,
+        name: &str,
+        status: &EtcdBackupStatus,
+    ) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
         if let Err(why) = self.desired.version.check_can_restore(made) {
             return Err(format!("EtcdBackup {name} {why}: set spec.version to {}", why.made));
@@ -593,28 +611,31 @@ mod tests {
 
     #[test]
     fn request_applies_only_to_the_named_cluster() {
-        let parsed = |anyway| Some(Ok(ParsedRequest { backup: "b", anyway, outage: None }));
-        assert_eq!(parse_request(&format!("{ID}/b"), ID), parsed(false));
-        assert_eq!(parse_request(&format!(" {ID}/b \n"), ID), parsed(false));
-        assert_eq!(parse_request(&format!("{ID}/b/anyway"), ID), parsed(true));
-        let target = ParsedRequest { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
+        let parsed =
+            |anyway| Some(Ok(ParsedRestoreAnnotation { backup: "b", anyway, outage: None }));
+        assert_eq!(parse_restore_annotation(&format!("{ID}/b"), ID), parsed(false));
+        assert_eq!(parse_restore_annotation(&format!(" {ID}/b \n"), ID), parsed(false));
+        assert_eq!(parse_restore_annotation(&format!("{ID}/b/anyway"), ID), parsed(true));
+        let target =
+            ParsedRestoreAnnotation { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
         assert_eq!(
-            parse_request(&format!("{ID}/@2026-12-20T10:03:00Z/anyway"), ID),
+            parse_restore_annotation(&format!("{ID}/@2026-12-20T10:03:00Z/anyway"), ID),
             Some(Ok(target))
         );
-        let advised = ParsedRequest {
+        let advised = ParsedRestoreAnnotation {
             backup: "b",
             anyway: true,
             outage: "2026-12-20T10:03:00Z".parse().ok(),
         };
         assert_eq!(
-            parse_request(&format!("{ID}/b/anyway/outage-20261220T100300Z"), ID),
+            parse_restore_annotation(&format!("{ID}/b/anyway/outage-20261220T100300Z"), ID),
             Some(Ok(advised))
         );
-        assert_eq!(parse_request("48c185c1b7d63837/b", ID), None, "used up");
+        assert_eq!(parse_restore_annotation("48c185c1b7d63837/b", ID), None, "used up");
         for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
-            let message =
-                parse_request(wrong, ID).expect("a result").expect_err("an invalid value");
+            let message = parse_restore_annotation(wrong, ID)
+                .expect("a result")
+                .expect_err("an invalid value");
             assert!(message.contains(&format!("write {ID}/NAME")), "{message}");
         }
     }
@@ -627,13 +648,13 @@ mod tests {
                 "metadata": {"name": "b"},
                 "spec": {"clusterRef": {"name": "demo"}},
                 "status": {
-                    "phase": "Completed", "cluster": identity.full_name(), "revision": revision,
+                    "phase": "Completed", "cluster": identity.namespace_name_and_uid(), "revision": revision,
                     "size": size, "completed": format!("2026-12-20T0{hour}:00:00Z"),
                 },
             });
             serde_json::from_value::<EtcdBackup>(backup).expect("a backup")
         });
-        let size = |to| base_backup_for(&backups, &identity, to).and_then(|it| it.size);
+        let size = |to| nearest_full_backup(&backups, &identity, to).and_then(|it| it.size);
         assert_eq!(size(Some(RestoreTarget::Revision(15))), Some(100));
         assert_eq!(size(None), Some(200));
         assert_eq!(size(Some(RestoreTarget::Revision(5))), Some(100));

@@ -8,14 +8,14 @@ use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Obs
 
 /// Whether an in-place restore may honour the user's request to skip the backup of the current data. `is_saved` is true
 /// if that backup is complete. Otherwise `reason` says what is holding it up.
-pub(in crate::observe) fn may_skip_backup(
+pub(in crate::observe) fn may_skip_pre_restore_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,
     source: &RestoreSource,
     observed: &Observed,
 ) -> bool {
     use BackupWaitReason::{MemberUnavailable, RestoreSourceUnusable, UploadFailed};
-    let runs = observed.replicas() > 0;
+    let runs = observed.stateful_set_replicas() > 0;
     // Without a healthy voter no backup pod is created, and stopping the members disrupts no client.
     let serves = runs && observed.status.members.iter().any(|it| it.healthy && !it.learner);
     let do_keys_fit = is_saved || matches!(reason, Some(MemberUnavailable | UploadFailed));
@@ -32,7 +32,7 @@ mod tests {
         let mut observed = Observed { stateful_set: Some(set), ..Observed::default() };
         observed.status.members = vec![MemberStatus { healthy, ..MemberStatus::default() }];
         let source = RestoreSource { is_encrypted, ..RestoreSource::default() };
-        may_skip_backup(false, reason, &source, &observed)
+        may_skip_pre_restore_backup(false, reason, &source, &observed)
     }
 
     #[test]

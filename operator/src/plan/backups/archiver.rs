@@ -9,9 +9,9 @@ use jiff::{SignedDuration, Timestamp, tz::TimeZone};
 use crate::{
     api::Continuous,
     cluster::desired::Desired,
-    observe::{ArchiverView, BackupsView, LatestBackup, Observed},
+    observe::{BackupsView, LatestBackup, LogArchiverPodView, Observed},
     plan::{BackupReason, Task},
-    resources::backup::archiver_pod::{archiver_pod_name, log_backup_prefix},
+    resources::backup::archiver_pod::{archiver_backup_name_prefix, archiver_pod_name},
 };
 
 /// How long after its deletion deadline a terminating archiver pod is force-deleted, because its node is unreachable.
@@ -19,10 +19,10 @@ use crate::{
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// How old an archiver pod must be before it is recreated because its cloud workload identity was not injected.
-const OUTDATED_POD_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
+const ARCHIVER_RECREATE_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long the archiver gets to become ready after a full backup. The configured upload interval is added to this.
-const READY_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+const ARCHIVER_READY_BASE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// How many full backups in a row the log archiver gets without back-off. On a busy cluster it needs two to catch up.
 const MAX_IMMEDIATE_BACKUPS: usize = 2;
@@ -41,7 +41,7 @@ pub(in crate::plan) fn archiver_task(
     now: Timestamp,
 ) -> Option<Task> {
     let pod = archiver_pod_name(&desired.identity);
-    let end = |it: &ArchiverView| {
+    let end = |it: &LogArchiverPodView| {
         let is_lost = it.gone_by.is_some_and(|by| now.duration_since(by) >= FORCE_DELETE_DELAY);
         let task = || Task::EndFollower { pod: pod.clone(), uid: it.uid.clone(), is_lost };
         (is_lost || it.gone_by.is_none()).then(task)
@@ -59,13 +59,13 @@ pub(in crate::plan) fn archiver_task(
         Some(it)
             if it
                 .outdated_since
-                .is_some_and(|it| now.duration_since(it) >= OUTDATED_POD_MIN_AGE) =>
+                .is_some_and(|it| now.duration_since(it) >= ARCHIVER_RECREATE_MIN_AGE) =>
         {
             end(it)
         }
         // The kubelet's back-off lasts up to five minutes, and a busy cluster is too far ahead by then. A running agent
         // finds the backup by itself.
-        Some(it) if has_requested_backup(backups, it) && it.ip.is_none() => end(it),
+        Some(it) if is_backup_request_fulfilled(backups, it) && it.ip.is_none() => end(it),
         Some(it) => {
             let lost = || infer_backup_request_time(observed, backups, it, now);
             request_full_backup(desired, backups, it, it.wants_backup.or_else(lost)?, now)
@@ -73,7 +73,7 @@ pub(in crate::plan) fn archiver_task(
     }
 }
 
-fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool {
+fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodView) -> bool {
     let made = backups.latest.as_ref().and_then(|it| it.completed);
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
@@ -83,21 +83,21 @@ fn has_requested_backup(backups: &BackupsView, archiver: &ArchiverView) -> bool 
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
-    archiver: &ArchiverView,
+    archiver: &LogArchiverPodView,
     now: Timestamp,
 ) -> Option<Timestamp> {
     let since = archiver.silent_since?;
     let is_waiting = archiver.ip.is_some()
         && archiver.why.is_none()
         && observed.membership.is_quorum_confirmed()
-        && now.duration_since(since) >= ready_timeout(backups) * 2;
+        && now.duration_since(since) >= archiver_ready_timeout(backups) * 2;
     let is_answered = backups.latest.as_ref().is_some_and(|it| it.time >= Some(since));
     (is_waiting && !is_answered).then_some(since)
 }
 
-fn ready_timeout(backups: &BackupsView) -> SignedDuration {
+fn archiver_ready_timeout(backups: &BackupsView) -> SignedDuration {
     let interval = backups.options.continuous.as_ref().and_then(Continuous::interval_seconds);
-    READY_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
+    ARCHIVER_READY_BASE_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
 }
 
 /// Returns the task that takes a full backup for the archiver to resume from. Returns `None` if a backup is running, if
@@ -105,21 +105,21 @@ fn ready_timeout(backups: &BackupsView) -> SignedDuration {
 fn request_full_backup(
     desired: &Desired,
     backups: &BackupsView,
-    archiver: &ArchiverView,
+    archiver: &LogArchiverPodView,
     requested: Timestamp,
     now: Timestamp,
 ) -> Option<Task> {
     let is_held = |latest: &LatestBackup| {
         latest.begun.is_some()
-            || has_requested_backup(backups, archiver)
+            || is_backup_request_fulfilled(backups, archiver)
                 && may_resume_from_latest(backups, latest, requested, now)
-            || is_backing_off(backups, latest, now)
+            || is_full_backup_backing_off(backups, latest, now)
     };
     if backups.latest.as_ref().is_some_and(is_held) {
         return None;
     }
     let stamp = requested.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
-    let name = format!("{}{stamp}", log_backup_prefix(&desired.identity.name));
+    let name = format!("{}{stamp}", archiver_backup_name_prefix(&desired.identity.name));
     Some(Task::BackUp { name, why: BackupReason::Log(requested) })
 }
 
@@ -132,11 +132,17 @@ fn may_resume_from_latest(
     now: Timestamp,
 ) -> bool {
     latest.time >= Some(requested)
-        || latest.completed.is_some_and(|it| now.duration_since(it) < ready_timeout(backups))
+        || latest
+            .completed
+            .is_some_and(|it| now.duration_since(it) < archiver_ready_timeout(backups))
 }
 
 /// Whether the log archiver has requested so many full backups in a row that the next one has to wait.
-fn is_backing_off(backups: &BackupsView, latest: &LatestBackup, now: Timestamp) -> bool {
+fn is_full_backup_backing_off(
+    backups: &BackupsView,
+    latest: &LatestBackup,
+    now: Timestamp,
+) -> bool {
     let counts = |created: &&Timestamp| {
         let has_helped = backups
             .log

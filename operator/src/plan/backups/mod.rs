@@ -7,9 +7,9 @@ mod archiver;
 
 use jiff::Timestamp;
 
-use super::{BackupReason, Plan, Task, Waiting, is_window_closed, restore::lost_data};
+use super::{BackupReason, Plan, Task, Waiting, must_defer_maintenance, restore::lost_data};
 use crate::{
-    agent::protocol::LATEST_TARGET,
+    agent::protocol::LATEST_RESTORE_TARGET,
     backup::{DrillStep, due_backup, plan_drill},
     observe::{BackupsView, Membership, Observed, PreRestoreBackup, RestoreView},
     validate::Desired,
@@ -31,14 +31,17 @@ pub(super) fn backup_tasks(
     let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
     let is_pinned = is_restoring
         || has_source
-            && (!is_blocked || super::restore::request::current_request_status(observed).is_some());
+            && (!is_blocked
+                || super::restore::request::current_restore_request_status(observed).is_some());
     let all = [
         drill_task(desired, observed, plan, now),
         stop_restore_task(observed),
         discard_restored_data_task(desired, observed),
         pre_restore_backup(desired, observed, plan),
         // A pre-upgrade backup taken now would be stale when the maintenance window opens.
-        backups.filter(|_| !is_window_closed(desired, observed, now)).and_then(pre_upgrade_backup),
+        backups
+            .filter(|_| !must_defer_maintenance(desired, observed, now))
+            .and_then(pre_upgrade_backup),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
         archiver::archiver_task(desired, observed, is_restoring, now),
         drill_comparison_task(observed, plan),
@@ -58,7 +61,7 @@ fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {
         Membership::Known { cluster_id, .. } => {
-            claim.restored.as_deref() == Some(LATEST_TARGET)
+            claim.restored.as_deref() == Some(LATEST_RESTORE_TARGET)
                 && claim.replaces == Some(format!("{cluster_id:x}"))
         }
         _ => !desired.paused && lost_data::is_retry_approved(desired, observed),

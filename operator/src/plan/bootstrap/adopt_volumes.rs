@@ -44,13 +44,13 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             }
             None => {
                 return Some(format!(
-                    "{name} does not record which member's data it holds: {RESTORE_ADVICE}"
+                    "{name} does not record which member's data it holds: {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
                     "{name} is a copy of the original PVC, and copies taken at different times \
-                     may be inconsistent: {RESTORE_ADVICE}"
+                     may be inconsistent: {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
@@ -64,7 +64,7 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     check_version_compatible(desired, observed)
 }
 
-const RESTORE_ADVICE: &str = "restore its data into an EtcdCluster with another name (in spec.bootstrap.restore, use the \
+const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name (in spec.bootstrap.restore, use the \
      PVC as the store and member/snap/db under its data directory as the file)";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from

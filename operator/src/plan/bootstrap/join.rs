@@ -33,18 +33,19 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
     let found = host.found.as_ref().map_err(Clone::clone);
     let checked = found.and_then(|it| rejection_reason(desired, it).map_or(Ok(it), Err));
     Some(Plan::wait(match checked {
-        Ok(cluster) => {
-            Waiting::Joining { cluster: cluster.id, others: member_names(&cluster.members) }
-        }
+        Ok(cluster) => Waiting::Joining {
+            cluster: cluster.id,
+            others: comma_separated_names(&cluster.members),
+        },
         Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
     }))
 }
 
-fn member_names(members: &[Member]) -> String {
-    members.iter().map(display_name).collect::<Vec<_>>().join(", ")
+fn comma_separated_names(members: &[Member]) -> String {
+    members.iter().map(member_name_or_id).collect::<Vec<_>>().join(", ")
 }
 
-fn display_name(member: &Member) -> String {
+fn member_name_or_id(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
@@ -70,13 +71,17 @@ fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
         ));
     }
     let of_members = host.members.iter().find_map(|member| {
-        let why = member_problem(desired, host, member)?;
-        Some(format!("{}: {why}", display_name(member)))
+        let why = member_join_blocker(desired, host, member)?;
+        Some(format!("{}: {why}", member_name_or_id(member)))
     });
     of_members.or_else(|| capacity_problem(desired, host))
 }
 
-fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) -> Option<String> {
+fn member_join_blocker(
+    desired: &Desired,
+    host: &JoinTargetCluster,
+    member: &Member,
+) -> Option<String> {
     let identity = &desired.identity;
     if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
         return Some(format!(
@@ -86,7 +91,7 @@ fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) 
     }
     let leave = format!("`etcdctl member remove {:x}`", member.id);
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
-        let ours = identity.member(ordinal);
+        let ours = identity.member_name(ordinal);
         return Some(format!(
             "it has the peer URL of {ours}: if it is left over from an earlier EtcdCluster with \
              this name, run {leave}; otherwise give this EtcdCluster another name"
@@ -124,10 +129,10 @@ fn member_problem(desired: &Desired, host: &JoinTargetCluster, member: &Member) 
     if !serves_metrics {
         return Some(format!("{NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"));
     }
-    version_problem(desired, &report.version)
+    version_join_blocker(desired, &report.version)
 }
 
-fn version_problem(desired: &Desired, version: &str) -> Option<String> {
+fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
     let Ok(runs) = version.parse::<EtcdVersion>() else {
         return Some(format!(
             "it reports the version {version:?}, which is not a valid etcd version"
@@ -170,7 +175,7 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     }
     let quota = details().filter_map(|it| it.quota).max().unwrap_or_default();
     let size = details().map(|it| it.report.db_size).max().unwrap_or_default();
-    let (needed, ours) = (quota.max(size), desired.options.quota_bytes());
+    let (needed, ours) = (quota.max(size), desired.options.effective_quota_bytes());
     if ours < needed {
         return Some(format!(
             "its database can grow to {} MiB, but the new members' quota is {} MiB: set \
@@ -179,7 +184,7 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
             ours >> 20
         ));
     }
-    let room = database_capacity_bytes(quantity::to_units(&desired.storage_size)?);
+    let room = database_capacity_bytes(quantity::to_whole_units(&desired.storage_size)?);
     (room < 2 * i128::from(size)).then(|| {
         let mebibytes = (required_volume_bytes(size) >> 20) + 1;
         format!(

@@ -24,16 +24,16 @@ pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mi
 /// existing cluster. The second test is skipped during a restore, which configures the member that way from the start.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
-        || (restored_backup(observed).is_none() && has_existing_cluster_config(observed))
+        || (restored_backup_name(observed).is_none() && has_existing_cluster_config(observed))
 }
 
 fn has_existing_cluster_config(observed: &Observed) -> bool {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
-    files.any(|file| member_config::joins_existing(file))
+    files.any(|file| member_config::joins_existing_cluster(file))
 }
 
 /// Returns the name of the backup that was restored to member 0's volume, if the cluster is new and has no ID yet.
-pub(super) fn restored_backup(observed: &Observed) -> Option<&String> {
+pub(super) fn restored_backup_name(observed: &Observed) -> Option<&String> {
     let files = observed.config.as_ref().map_or(0, |files| files.len());
     let is_new = observed.status.cluster_id.is_none() && files <= 1;
     observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
@@ -68,7 +68,7 @@ pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
 }
 
 /// Makes `plan` report a first start rather than lost quorum, if no member has ever responded and no data is lost.
-pub(super) fn with_first_start_reason(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+pub(super) fn report_as_first_start(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
     let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
     if !is_silent || !observed.status.is_awaiting_first_members() {
         return plan;
@@ -88,7 +88,7 @@ fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, first: u32)
     let ids: BTreeMap<u32, u64> =
         (0..first).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
     Plan {
-        config: Some(member_config::bootstrap_files(desired, &ids)),
+        config: Some(member_config::bootstrap_config_files(desired, &ids)),
         replicas: Some(first),
         protected_voters: first,
         ..Plan::wait(wait_for_initial_members(desired, observed, first))
@@ -100,7 +100,7 @@ fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> 
     let files = observed.config.iter().flat_map(BTreeMap::keys);
     let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
     let configured = u32::try_from(files.count()).unwrap_or(MAX_CLUSTER_SIZE);
-    let running = observed.replicas();
+    let running = observed.stateful_set_replicas();
     let count = if configured > 0 { configured } else { running };
     (count > 0).then_some(count.min(MAX_CLUSTER_SIZE))
 }
@@ -127,7 +127,7 @@ pub(super) fn refresh_bootstrap_config(
     let file = observed.config.as_ref()?.get(&member_config::file_name(identity, 0))?;
     let is_due = is_recent && is_first_pod && !pod.refreshed && !pod.terminating;
     let is_joining =
-        member_config::joins_existing(file) && !member_config::forces_new_cluster(file);
+        member_config::joins_existing_cluster(file) && !member_config::forces_new_cluster(file);
     (is_unseeded && is_due && is_joining)
-        .then(|| Task::RefreshConfig { pod: identity.member(0), uid: pod.uid.clone() })
+        .then(|| Task::RefreshConfig { pod: identity.member_name(0), uid: pod.uid.clone() })
 }

@@ -13,8 +13,8 @@ use std::{collections::BTreeMap, fmt};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    observe::{ClaimView, Observed, SeedView},
-    plan::{Plan, Waiting, pods::crash_backoff::needs_resync, quorum},
+    observe::{ClaimView, Observed, SeedPodView},
+    plan::{Plan, Waiting, pods::crash_backoff::is_stuck_in_volume_backoff, quorum_size},
     resources::seed_pod::{InitialCluster, seed_pod_name},
     validate::Desired,
 };
@@ -30,10 +30,10 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 /// How much longer a seed pod may seem stuck than a member's pod before the operator makes the kubelet resync it. The
 /// margin avoids needless resyncs, each of which delays the seed pod's deletion by a second.
-const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(1);
+const SEED_POD_RESYNC_MARGIN: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
-const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// The next step in the bootstrap of an empty cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     let first = SeedPlanner { desired, observed, cluster, now };
     let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
     let progress = format!("{seeded} of {wanted} volumes are seeded");
-    let trouble = Some(match first.problem_message() {
+    let trouble = Some(match first.first_seeding_problem() {
         Some(trouble) => format!("{progress}; {trouble}"),
         None => progress,
     });
@@ -103,7 +103,7 @@ pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedS
 }
 
 fn delete_seed_pods<'a>(
-    seeds: impl Iterator<Item = (&'a u32, &'a SeedView)>,
+    seeds: impl Iterator<Item = (&'a u32, &'a SeedPodView)>,
     how: SeedDeletion,
 ) -> Option<SeedStep> {
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
@@ -122,9 +122,9 @@ impl SeedPlanner<'_> {
         let seeds = self.observed.seeds.iter();
         let useless =
             seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed(**ordinal, seed));
-        let is_overdue = |by| self.now.duration_since(by) >= TERMINATION_TIMEOUT;
+        let is_overdue = |by| self.now.duration_since(by) >= SEED_POD_TERMINATION_TIMEOUT;
         let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
-        self.record_cluster()
+        self.record_cluster_if_seeded()
             .or_else(|| self.reduce_initial_size())
             .or_else(|| delete_seed_pods(useless, SeedDeletion::Graceful))
             .or_else(|| delete_seed_pods(stuck, SeedDeletion::Forced))
@@ -132,9 +132,10 @@ impl SeedPlanner<'_> {
             .or_else(|| self.create_missing_seeds())
     }
 
-    fn record_cluster(&self) -> Option<SeedStep> {
-        let seeded =
-            self.seeded_pods().filter_map(|(it, _)| Some((it, self.claim(it)?.uid.clone())));
+    fn record_cluster_if_seeded(&self) -> Option<SeedStep> {
+        let seeded = self
+            .seeded_pods()
+            .filter_map(|(it, _)| Some((it, self.undeleted_pvc(it)?.uid.clone())));
         let volumes: BTreeMap<u32, String> = seeded.collect();
         let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
@@ -144,22 +145,23 @@ impl SeedPlanner<'_> {
     /// pods have timed out. The unseeded members must not start yet: their pods could occupy the nodes that the seeded
     /// volumes are bound to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
-        let seeded: BTreeMap<u32, &SeedView> = self.seeded_pods().collect();
+        let seeded: BTreeMap<u32, &SeedPodView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
         let is_starting = unseeded.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
         let timeout = if is_starting { SCHEDULED_SEED_TIMEOUT } else { BLOCKED_SEED_TIMEOUT };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
-        let is_majority = seeded.len() >= quorum(usize::try_from(self.desired.size).ok()?);
+        let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
         let members = u32::try_from(seeded.len()).ok()?;
-        let can_be_recorded = self.claim(0).is_some();
+        let can_be_recorded = self.undeleted_pvc(0).is_some();
         (is_majority && can_be_recorded && self.now.duration_since(latest) >= timeout)
             .then_some(SeedStep::Limit { members })
     }
 
     fn resync_stuck_pod(&self) -> Option<SeedStep> {
         let mut seeds = self.observed.seeds.iter();
-        let now = self.now - RESYNC_DELAY;
-        let stuck = seeds.find(|(it, seed)| needs_resync(self.observed, **it, &seed.pod, now));
+        let now = self.now - SEED_POD_RESYNC_MARGIN;
+        let stuck = seeds
+            .find(|(it, seed)| is_stuck_in_volume_backoff(self.observed, **it, &seed.pod, now));
         stuck.map(|(ordinal, _)| SeedStep::Resync { ordinal: *ordinal })
     }
 
@@ -171,7 +173,7 @@ impl SeedPlanner<'_> {
         (!ordinals.is_empty()).then(|| SeedStep::Create { cluster: self.cluster.clone(), ordinals })
     }
 
-    fn seeded_pods(&self) -> impl Iterator<Item = (u32, &SeedView)> {
+    fn seeded_pods(&self) -> impl Iterator<Item = (u32, &SeedPodView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
         seeds.filter(|(ordinal, seed)| {
             seed.has_data && !seed.pod.terminating && self.is_seed_up_to_date(*ordinal, seed)
@@ -179,40 +181,42 @@ impl SeedPlanner<'_> {
     }
 
     /// Returns the PVC of an initial member, unless it is being deleted.
-    fn claim(&self, ordinal: u32) -> Option<&ClaimView> {
+    fn undeleted_pvc(&self, ordinal: u32) -> Option<&ClaimView> {
         let claim = self.observed.claims.get(&ordinal);
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
-    fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedView) -> bool {
-        let inputs = self.claim(ordinal).map(|it| self.cluster.inputs(self.desired, &it.uid));
+    fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
+        let inputs = self
+            .undeleted_pvc(ordinal)
+            .map(|it| self.cluster.seed_inputs_key(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 
-    fn should_delete_seed(&self, ordinal: u32, seed: &SeedView) -> bool {
+    fn should_delete_seed(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let is_outdated = seed.inputs.is_some() && !self.is_seed_up_to_date(ordinal, seed);
-        let has_failed = seed.failure.is_some() && self.may_retry(ordinal, seed);
+        let has_failed = seed.failure.is_some() && self.may_retry_seed_pod(ordinal, seed);
         (is_outdated || has_failed) && !seed.pod.terminating
     }
 
     /// Whether the retry delay of a failed seed pod has passed. The delay grows with the time that the bootstrap has
     /// taken.
-    fn may_retry(&self, ordinal: u32, seed: &SeedView) -> bool {
+    fn may_retry_seed_pod(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
-        let began = self.claim(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
+        let began = self.undeleted_pvc(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
         let pause = ended.duration_since(began).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
         self.now.duration_since(ended) >= pause
     }
 
-    fn problem_message(&self) -> Option<String> {
+    fn first_seeding_problem(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
             Some(format!("{}: {}", name(*ordinal), seed.failure.as_ref()?))
         });
-        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.blocked_reason(it)))
+        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.seeding_blocked_reason(it)))
     }
 
-    fn blocked_reason(&self, ordinal: u32) -> Option<String> {
+    fn seeding_blocked_reason(&self, ordinal: u32) -> Option<String> {
         let identity = &self.desired.identity;
         let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.pvc_name(ordinal));
         if claim.terminating {

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     api::version::EtcdVersion,
-    etcd::{MemberReport, exit_cause::ExitCause},
+    etcd::{MemberStatusResponse, exit_cause::ExitCause},
     observe::{ClaimView, Observed, PodView, VolumeReachability},
     validate::version_from_image,
 };
@@ -72,11 +72,11 @@ pub(in crate::plan) fn detect_data_loss(
     id: u64,
     now: Timestamp,
 ) -> Option<DataLoss> {
-    if observed.report_of(id).is_some() {
+    if observed.report_by_id(id).is_some() {
         return observed.corruption.is_member_corrupt(id).then_some(DataLoss::Corrupt);
     }
     let claim = observed.claims.get(&ordinal);
-    let before = observed.recorded_member(id);
+    let before = observed.member_status_by_id(id);
     let silent = |at_least| {
         let since = before.and_then(|member| member.last_seen.as_ref()).map(|it| it.0);
         // An initial member has a seeded volume before it has ever responded.
@@ -91,7 +91,7 @@ pub(in crate::plan) fn detect_data_loss(
     }
     let known = before.and_then(|member| member.volume.as_ref());
     // The record can be wrong: it may come from a stale PVC cache.
-    let has_data = started_from_pvc(observed, ordinal);
+    let has_data = is_running_from_current_pvc(observed, ordinal);
     if !has_data && known.is_some_and(|known| claim.is_none_or(|claim| claim.uid != *known)) {
         return Some(DataLoss::VolumeReplaced);
     }
@@ -109,7 +109,7 @@ pub(in crate::plan) fn detect_data_loss(
         ExitCause::LeftBehind => {
             runs_newest_minor_release(observed, pod).then_some(DataLoss::NewerFormat)
         }
-        cause => cause.tell_of_a_loss().then_some(DataLoss::Said(cause)),
+        cause => cause.is_data_loss().then_some(DataLoss::Said(cause)),
     }
 }
 
@@ -117,14 +117,14 @@ pub(in crate::plan) fn detect_data_loss(
 /// cannot be why etcd in `pod` fails with a "version too old" error; the cause must be the data on the pod's volume.
 fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
-    let is_not_later = |it: &MemberReport| {
+    let is_not_later = |it: &MemberStatusResponse| {
         it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))
     };
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
 /// Whether etcd is running from this member's current PVC. If so, the PVC has data: etcd exits on an empty volume.
-pub(in crate::plan) fn started_from_pvc(observed: &Observed, ordinal: u32) -> bool {
+pub(in crate::plan) fn is_running_from_current_pvc(observed: &Observed, ordinal: u32) -> bool {
     let Some((pod, claim)) = observed.pods.get(&ordinal).zip(observed.claims.get(&ordinal)) else {
         return false;
     };
@@ -141,7 +141,7 @@ fn blocks_pvc_deletion(pod: &PodView) -> bool {
 }
 
 pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
-    ExitCause::of(&pod.last_exit.as_ref()?.message)
+    ExitCause::from_message(&pod.last_exit.as_ref()?.message)
 }
 
 pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {

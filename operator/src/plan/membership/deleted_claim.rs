@@ -1,6 +1,6 @@
 //! Detects members that still run on a deleted PVC, whose data lasts only as long as their pod.
 
-use super::data_loss::started_from_pvc;
+use super::data_loss::is_running_from_current_pvc;
 use crate::{
     api::MemberStatus,
     observe::{Observed, PodView},
@@ -8,12 +8,12 @@ use crate::{
 };
 
 /// Whether deleting this member's pod would lose its data, because its PVC was deleted.
-pub(in crate::plan) fn loses_data_with_pod(
+pub(in crate::plan) fn would_pod_deletion_lose_data(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
 ) -> bool {
-    let member = desired.identity.member(ordinal);
+    let member = desired.identity.member_name(ordinal);
     let known = observed.membership.members();
     // The status entry may belong to the previous member with this name.
     let is_member =
@@ -45,10 +45,12 @@ pub(super) fn is_claim_deleted(
     member: Option<&MemberStatus>,
 ) -> bool {
     let known = member.and_then(|member| member.volume.as_ref());
-    let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_active);
+    let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_running_and_not_deleted);
     let serves = runs && observed.report_by_ordinal(ordinal).is_some();
     match (observed.claims.get(&ordinal), known) {
-        (Some(claim), _) if claim.terminating && started_from_pvc(observed, ordinal) => true,
+        (Some(claim), _) if claim.terminating && is_running_from_current_pvc(observed, ordinal) => {
+            true
+        }
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
         (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
         _ => serves,

@@ -4,7 +4,7 @@
 //! one at a time. Each is removed only after its replacement is a voter, so the cluster stays at its desired size.
 
 use super::{
-    deleted_claim::{is_claim_deleted, loses_data_with_pod, member_on_deleted_claim},
+    deleted_claim::{is_claim_deleted, member_on_deleted_claim, would_pod_deletion_lose_data},
     steps,
 };
 use crate::{
@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
-pub(in crate::plan) fn evacuate(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
     let Some((ordinal, member)) = next_to_replace(cluster) else { return RuleOutcome::Settled };
     // Let a joining learner finish first.
     if cluster.has_learners() {
         return RuleOutcome::Settled;
     }
-    let name = cluster.desired.identity.member(ordinal);
+    let name = cluster.desired.identity.member_name(ordinal);
     let mut voters = cluster.voters();
     let is_safe = voters.any(|(ordinal, member)| {
         serves_from_deleted_claim(cluster, ordinal, member) == Some(false)
@@ -57,7 +57,7 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
 
 /// Whether to add a learner beyond the desired size, to replace a voter whose PVC was deleted. One extra member is
 /// allowed for each such voter, and for each unresponsive voter, whose PVC may have been deleted too.
-pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
+pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let stays = |(ordinal, member): &(u32, &Member)| {
         serves_from_deleted_claim(cluster, *ordinal, member) == Some(false)
@@ -68,7 +68,7 @@ pub(in crate::plan) fn needs_replacement(cluster: &Cluster<'_>) -> bool {
 
 /// Postpones a scale-down to 0 while a member runs on a deleted PVC, because stopping would lose that member's data.
 /// Returns `desired` with its size set to the number of voters whose PVCs are intact (at least 1).
-pub(in crate::plan) fn interim_desired_state(
+pub(in crate::plan) fn desired_before_scale_to_zero(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Desired> {
@@ -84,7 +84,7 @@ pub(in crate::plan) fn interim_desired_state(
     }
     let stays = members.filter(|member| {
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
-        let record = observed.recorded_member(member.id);
+        let record = observed.member_status_by_id(member.id);
         !member.learner
             && ordinal.is_some_and(|ordinal| !is_claim_deleted(observed, ordinal, record))
     });
@@ -109,40 +109,44 @@ fn next_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
 /// Whether a member serves from a deleted PVC. `None` if it does not respond.
 fn serves_from_deleted_claim(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Option<bool> {
     let observed = cluster.observed;
-    observed.report_of(member.id)?;
-    Some(is_claim_deleted(observed, ordinal, observed.recorded_member(member.id)))
+    observed.report_by_id(member.id)?;
+    Some(is_claim_deleted(observed, ordinal, observed.member_status_by_id(member.id)))
 }
 
 /// Whether the PVC on which the member last responded is gone or already replaced.
 fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bool {
     let claim = observed.claims.get(&ordinal);
-    let record = observed.recorded_member(member.id);
+    let record = observed.member_status_by_id(member.id);
     let known = record.and_then(|record| record.volume.as_ref());
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
 /// Blocks a pod restart that would destroy a member's data because its PVC was deleted; other actions pass through.
 /// Instead of that restart, returns a reason to wait, or an in-place image update for a stopped, outdated container.
-pub(in crate::plan) fn guard_deleted_claim(
+pub(in crate::plan) fn block_data_losing_restart(
     desired: &Desired,
     observed: &Observed,
     action: Action,
 ) -> Result<Action, Waiting> {
     let Action::RestartPod { ordinal, uid, why } = &action else { return Ok(action) };
-    if *why == RestartReason::VolumeGone || !loses_data_with_pod(desired, observed, *ordinal) {
+    if *why == RestartReason::VolumeGone
+        || !would_pod_deletion_lose_data(desired, observed, *ordinal)
+    {
         return Ok(action);
     }
     let pod = observed.pods.get(ordinal);
     let idle = pod.filter(|pod| !pod.running && !pod.terminating);
     let image = idle.and_then(|pod| pod.image.as_ref());
-    if why.can_wait() && image.is_some_and(|image| image != observed.template_image(desired)) {
+    if why.can_be_postponed()
+        && image.is_some_and(|image| image != observed.image_for_new_pods(desired))
+    {
         return Ok(Action::UpdateImage { ordinal: *ordinal, uid: uid.clone() });
     }
-    let member = desired.identity.member(*ordinal);
+    let member = desired.identity.member_name(*ordinal);
     Err(Waiting::VolumeGoing { member })
 }
 
-pub(crate) fn wait_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable =
         || Some(Waiting::VolumeGoing { member: member_on_deleted_claim(desired, observed)? });
     manual_repair_advice(desired, observed).or_else(replaceable)
@@ -160,11 +164,11 @@ pub(in crate::plan) fn manual_repair_advice(
     observed.membership.members()?;
     let (ordinal, why) = observed.pods.iter().rev().find_map(|(&ordinal, pod)| {
         let why = required_restart_reason(desired, observed, ordinal, pod)?;
-        (!pod.terminating && loses_data_with_pod(desired, observed, ordinal))
+        (!pod.terminating && would_pod_deletion_lose_data(desired, observed, ordinal))
             .then_some((ordinal, why))
     })?;
     let advice = advice::save_data_advice(desired, observed, ordinal);
-    let member = desired.identity.member(ordinal);
+    let member = desired.identity.member_name(ordinal);
     Some(Waiting::VoterUnhealthy { member, why: format!("{why}; {advice}") })
 }
 

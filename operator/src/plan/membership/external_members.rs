@@ -12,27 +12,28 @@ use crate::{
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::Observed,
-    plan::{Action, Cluster, Waiting, outcome::RuleOutcome, quorum, recovery::advice::Advice},
+    plan::{Action, Cluster, Waiting, outcome::RuleOutcome, quorum_size, recovery::advice::Advice},
 };
 
 /// Returns the external members whose removal the user has not approved.
-fn remaining_externals<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
+fn externals_not_being_removed<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
     cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
 /// Whether the healthy external members form a quorum on their own. Those approved for removal do not count.
-pub(in crate::plan) fn have_own_quorum(cluster: &Cluster<'_>) -> bool {
-    let healthy = remaining_externals(cluster).filter(|it| cluster.gate.is_healthy(it.id));
-    healthy.count() >= quorum(cluster.gate.voter_count())
+pub(in crate::plan) fn do_externals_have_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = externals_not_being_removed(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    healthy.count() >= quorum_size(cluster.gate.voter_count())
 }
 
 /// Whether promoting another managed member would leave the external members of a joined cluster without their own
 /// quorum.
-pub(in crate::plan) fn would_lose_own_quorum(cluster: &Cluster<'_>) -> bool {
-    let healthy = remaining_externals(cluster).filter(|it| cluster.gate.is_healthy(it.id));
-    let is_guest = cluster.observed.status.guest && remaining_externals(cluster).next().is_some();
-    is_guest && healthy.count() < quorum(cluster.gate.voter_count() + 1)
+pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = externals_not_being_removed(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+    let is_guest =
+        cluster.observed.status.guest && externals_not_being_removed(cluster).next().is_some();
+    is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
 /// Removes the next external member that the user approved for removal: unhealthy members first, the leader last.
@@ -46,7 +47,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         return RuleOutcome::Settled;
     };
     let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
-    if is_healthy && remaining_externals(cluster).next().is_none() && cluster.is_resizing() {
+    if is_healthy && externals_not_being_removed(cluster).next().is_none() && cluster.is_resizing()
+    {
         return RuleOutcome::Settled;
     }
     let mut ours = cluster.voters();
@@ -65,7 +67,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     if Some(member.id) == leader
         && let Some((to, id)) = steps::next_leader(cluster, member.id)
     {
-        let to = cluster.desired.identity.member(to);
+        let to = cluster.desired.identity.member_name(to);
         return RuleOutcome::Act(Action::PassLeadership { from: name, to, id });
     }
     RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
@@ -81,7 +83,10 @@ pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<W
 
 /// Whether the external members have bootstrapped a new cluster, for example after losing their volumes. The cluster ID
 /// does not reveal this, because etcd derives the same ID from the same flags.
-pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[Member]) -> bool {
+pub(in crate::plan) fn have_externals_rebootstrapped(
+    observed: &Observed,
+    members: &[Member],
+) -> bool {
     let ours = observed.reports.values().flatten();
     let unknown = ours.filter(|it| members.iter().all(|member| member.id != it.member_id));
     let known =
@@ -95,7 +100,7 @@ pub(in crate::plan) fn were_bootstrapped_again(observed: &Observed, members: &[M
 /// Once some members run the later release, those on the earlier release cannot restart.
 pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let target = cluster.desired.version;
-    let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_of(it.id));
+    let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_by_id(it.id));
     let mut versions = reports.filter_map(|it| it.version.parse().ok());
     let differs =
         versions.any(|it| target.is_later_minor_than(it) || it.is_later_minor_than(target));
@@ -114,7 +119,7 @@ pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOut
         (external_member_names(cluster), removal_command(cluster, &cluster.others));
     RuleOutcome::Wait(if cluster.observed.status.guest {
         let votes = cluster.voters().next().is_some();
-        let alone = have_own_quorum(cluster);
+        let alone = do_externals_have_quorum(cluster);
         Waiting::OthersStay { others, word, votes, alone }
     } else {
         Waiting::OtherMembers { others, word }

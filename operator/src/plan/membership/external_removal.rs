@@ -7,32 +7,38 @@ use crate::{
     plan::{Approval, Cluster, Waiting},
 };
 
-fn removal_approval(identity: &ClusterIdentity, ids: impl Iterator<Item = String>) -> Approval {
+fn approval_to_remove_ids(
+    identity: &ClusterIdentity,
+    ids: impl Iterator<Item = String>,
+) -> Approval {
     let value = format!("{}/{}", identity.short_uid(), ids.collect::<Vec<_>>().join(","));
     Approval { annotation: REMOVE_MEMBERS_ANNOTATION, value }
 }
 
-fn removal_approval_for(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
-    removal_approval(&cluster.desired.identity, members.iter().map(|it| format!("{:x}", it.id)))
+fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
+    approval_to_remove_ids(
+        &cluster.desired.identity,
+        members.iter().map(|it| format!("{:x}", it.id)),
+    )
 }
 
 pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
-    removal_approval_for(cluster, members).kubectl_command(&cluster.desired.identity)
+    approval_to_remove_members(cluster, members).kubectl_command(&cluster.desired.identity)
 }
 
 /// Returns the `remove-members` annotation that the message of `waiting` suggests to the user, if any.
-pub(in crate::plan) fn offered_removal(
+pub(in crate::plan) fn suggested_removal_approval(
     cluster: &Cluster<'_>,
     waiting: &Waiting,
 ) -> Option<Approval> {
     match waiting {
         Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
-            Some(removal_approval_for(cluster, &cluster.others))
+            Some(approval_to_remove_members(cluster, &cluster.others))
         }
         Waiting::VoterUnhealthy { member, .. } => {
             let external =
                 cluster.others.iter().find(|it| cluster.member_name(it.id) == *member)?;
-            Some(removal_approval_for(cluster, &[external]))
+            Some(approval_to_remove_members(cluster, &[external]))
         }
         _ => None,
     }
@@ -54,6 +60,6 @@ pub(in crate::plan) fn voter_removal_approval(
     let names =
         voters().filter(|it| !observed.others.is_removal_approved(it)).map(|it| it.name.as_str());
     let names: Vec<&str> = names.collect();
-    let approval = removal_approval(identity, voters().map(|it| it.id.clone()));
+    let approval = approval_to_remove_ids(identity, voters().map(|it| it.id.clone()));
     (!names.is_empty()).then(|| (names.join(", "), approval))
 }

@@ -33,7 +33,7 @@ pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp)
     let desired = cluster.desired;
     let mut first_wait = None;
     for (ordinal, member) in cluster.learners() {
-        if ordinal >= desired.size && !evacuate::needs_replacement(cluster) {
+        if ordinal >= desired.size && !evacuate::needs_replacement_learner(cluster) {
             return remove_learner(ordinal, member, RemovalReason::ScaleDown);
         }
         if let Some(second) = add_second_learner(desired, cluster, now) {
@@ -53,9 +53,9 @@ fn try_promote(
     member: &Member,
     now: Timestamp,
 ) -> RuleOutcome {
-    let name = cluster.desired.identity.member(ordinal);
+    let name = cluster.desired.identity.member_name(ordinal);
     // With external members, a caught-up learner may have to wait for the user's approval.
-    let (others, serves) = (&cluster.observed.others, cluster.observed.report_of(member.id));
+    let (others, serves) = (&cluster.observed.others, cluster.observed.report_by_id(member.id));
     let is_reached = !others.unreached.contains(&member.id);
     let waits =
         member.has_started() && serves.is_some() && is_reached && !cluster.others.is_empty();
@@ -65,11 +65,11 @@ fn try_promote(
     if has_stale_member_id(cluster, ordinal, member) {
         return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
     }
-    let report = match cluster.observed.report_of(member.id) {
+    let report = match cluster.observed.report_by_id(member.id) {
         Some(report) if member.has_started() => report,
         _ => return promote_unresponsive_learner(cluster, ordinal, member),
     };
-    let leader = cluster.observed.leader().and_then(|id| cluster.observed.report_of(id));
+    let leader = cluster.observed.leader().and_then(|id| cluster.observed.report_by_id(id));
     let behind = leader.map_or(0, |leader| leader.raft_index.saturating_sub(report.applied_index));
     if behind > MAX_LAG_ENTRIES {
         return RuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
@@ -78,7 +78,7 @@ fn try_promote(
     if trouble.is_some() {
         return RuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
     }
-    if external_members::would_lose_own_quorum(cluster) {
+    if external_members::would_externals_lose_quorum(cluster) {
         return RuleOutcome::Settled;
     }
     match cluster.gate.check_promotion() {
@@ -131,7 +131,7 @@ fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Time
 }
 
 fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
-    let since = cluster.observed.recorded_member(id)?.learner_since.as_ref()?;
+    let since = cluster.observed.member_status_by_id(id)?.learner_since.as_ref()?;
     Some(since.0)
 }
 
@@ -168,7 +168,7 @@ fn promote_unresponsive_learner(
         return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
     RuleOutcome::Wait(Waiting::LearnerStarting {
-        member: cluster.desired.identity.member(ordinal),
+        member: cluster.desired.identity.member_name(ordinal),
         trouble: cluster.pod_problem(ordinal),
     })
 }
@@ -202,7 +202,7 @@ fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     let back_to = desired.downgrade.as_ref().map(|it| it.to);
     let back_to = back_to.or_else(|| database_format::downgrade_target(cluster.observed));
     let of_voter = |member: &Member| {
-        let report = cluster.observed.report_of(member.id)?;
+        let report = cluster.observed.report_by_id(member.id)?;
         let version: EtcdVersion = report.version.parse().ok()?;
         Some(version.learner_limit())
     };

@@ -26,7 +26,7 @@ pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
     let has_started = members_with_outdated_url(cluster).count() < cluster.members.len();
     let listens = |ordinal: &u32| {
         let pod = observed.pods.get(ordinal);
-        pod.is_some_and(|pod| pod.is_active() && pod.peers == PeerListeners::Both)
+        pod.is_some_and(|pod| pod.is_running_and_not_deleted() && pod.peers == PeerListeners::Both)
     };
     let all_listen = cluster.members.iter().all(|(ordinal, _)| listens(ordinal));
     let may_start = all_listen && cluster.gate.unhealthy_voters().next().is_none();
@@ -50,7 +50,7 @@ pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcom
         change: None,
         done: total - members_with_outdated_url(cluster).count(),
         total,
-        next: cluster.desired.identity.member(next),
+        next: cluster.desired.identity.member_name(next),
         asked: false,
         why: "all members are running and their peer URLs are updated".to_owned(),
     })

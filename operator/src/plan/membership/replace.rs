@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{data_loss, steps};
 use crate::{
-    etcd::{MemberReport, exit_cause::ExitCause},
+    etcd::{MemberStatusResponse, exit_cause::ExitCause},
     observe::{ClaimView, CorruptionVerdict, Observed, PodView},
     plan::{
         Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome, pods::restart,
@@ -25,11 +25,11 @@ pub(in crate::plan) fn remove_member_with_lost_data(
     cluster: &Cluster<'_>,
     now: Timestamp,
 ) -> RuleOutcome {
-    let answers = |id| cluster.observed.report_of(id).is_some();
+    let answers = |id| cluster.observed.report_by_id(id).is_some();
     let lost = cluster.members.iter().filter_map(|(ordinal, member)| {
         let loss = data_loss::detect_data_loss(cluster.observed, *ordinal, member.id, now)?;
         let had_data = member.has_started()
-            || cluster.is_seeded(member)
+            || cluster.is_voter_with_recorded_volume(member)
             || (!member.learner && answers(member.id))
             || loss.proves_member_had_data();
         had_data.then_some((*ordinal, *member, loss))
@@ -37,7 +37,7 @@ pub(in crate::plan) fn remove_member_with_lost_data(
     let mut waiting = None;
     for (ordinal, member, loss) in lost {
         if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-            let name = cluster.desired.identity.member(ordinal);
+            let name = cluster.desired.identity.member_name(ordinal);
             let step = format!("replace {name} ({loss})");
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
@@ -60,7 +60,9 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
     let members = cluster.members.values().chain(&cluster.others);
     let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
-    let gone = reports.flat_map(MemberReport::corrupt_alarms).find(|id| nobody_is || is_gone(*id));
+    let gone = reports
+        .flat_map(MemberStatusResponse::corrupt_alarm_member_ids)
+        .find(|id| nobody_is || is_gone(*id));
     gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
@@ -78,7 +80,7 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
         }
         let claim = observed.claims.get(ordinal);
         let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
-        let lacks_file = is_pod_stuck(pod, now)
+        let lacks_file = is_pod_stuck_starting(pod, now)
             && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
         let unusable = holds_old_volume || lacks_file;
         unusable.then(|| {
@@ -103,7 +105,7 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
 /// StatefulSet controller does not repair this for an existing pod. Always false if the member responds, which proves
 /// that the pod runs even if the kubelet has not reported that yet.
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
-    let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck(pod, now));
+    let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
     observed.report_by_ordinal(ordinal).is_none()
         && pod
@@ -117,7 +119,7 @@ fn was_recreated_after_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
     is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()
 }
 
-fn is_pod_stuck(pod: &PodView, now: Timestamp) -> bool {
+fn is_pod_stuck_starting(pod: &PodView, now: Timestamp) -> bool {
     let age = pod.created.map(|created| now.duration_since(created));
     !pod.terminating && !pod.running && age.is_some_and(|age| age > POD_STARTUP_GRACE_PERIOD)
 }

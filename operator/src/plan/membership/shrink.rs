@@ -8,9 +8,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{evacuate, external_members, steps};
 use crate::{
     etcd::Member,
-    observe::{ClaimView, DataRetention, PodView},
+    observe::{ClaimView, DroppedMemberDataRetention, PodView},
     plan::{
-        Action, Cluster, RemovalReason, Waiting, outcome::RuleOutcome, pods::fence, quorum,
+        Action, Cluster, RemovalReason, Waiting, outcome::RuleOutcome, pods::fence, quorum_size,
         recovery::recover,
     },
     validate::Desired,
@@ -36,7 +36,7 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         Ok(None) => return RuleOutcome::Settled,
         Err(waiting) => return RuleOutcome::Wait(waiting),
     };
-    let name = cluster.desired.identity.member(ordinal);
+    let name = cluster.desired.identity.member_name(ordinal);
     if let Err(refusal) = cluster.gate.check_removal(victim.id) {
         let step = format!("remove {name}");
         return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
@@ -69,7 +69,7 @@ fn choose_member_to_remove<'a>(
     // A member whose pod is terminating may still respond, but is about to stop.
     let is_silent = |ordinal: u32, member: &Member| {
         let pod = cluster.observed.pods.get(&ordinal);
-        cluster.observed.report_of(member.id).is_none() || pod.is_some_and(|pod| pod.terminating)
+        cluster.observed.report_by_id(member.id).is_none() || pod.is_some_and(|pod| pod.terminating)
     };
     let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
     let highest = cluster.voters().last();
@@ -79,13 +79,13 @@ fn choose_member_to_remove<'a>(
     if too_many.is_some() || !costs_much {
         return Ok(if too_many.is_some() { Some(silent) } else { highest });
     }
-    let seen = cluster.observed.recorded_member(silent.1.id);
+    let seen = cluster.observed.member_status_by_id(silent.1.id);
     let since = seen.and_then(|member| member.last_seen.as_ref());
     if since.is_some_and(|since| now.duration_since(since.0) >= DEAD_MEMBER_TIMEOUT) {
         return Ok(Some(silent));
     }
     Err(Waiting::VoterUnhealthy {
-        member: cluster.desired.identity.member(silent.0),
+        member: cluster.desired.identity.member_name(silent.0),
         why: format!(
             "{}; if it stays down, it will be removed instead of a healthy member",
             cluster.unhealthy_reason(silent.1.id)
@@ -95,7 +95,7 @@ fn choose_member_to_remove<'a>(
 
 fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
     let (healthy, voters) = (cluster.gate.healthy_count(), cluster.gate.voter_count());
-    let margin = |healthy: usize, voters: usize| healthy.saturating_sub(quorum(voters));
+    let margin = |healthy: usize, voters: usize| healthy.saturating_sub(quorum_size(voters));
     margin(healthy, voters) > 0 && margin(healthy - 1, voters - 1) == 0
 }
 
@@ -131,7 +131,7 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
         let pod = cluster.observed.pods.get(ordinal);
         !cluster.members.contains_key(ordinal)
             && !claim.terminating
-            && claim.kept != Some(DataRetention::Claim)
+            && claim.kept != Some(DroppedMemberDataRetention::Claim)
             && if highest.is_some_and(|highest| **ordinal < highest) {
                 **ordinal < cluster.desired.size
                     && !pod.is_some_and(|pod| is_claim_unused(claim, pod))

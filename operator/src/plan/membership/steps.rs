@@ -12,7 +12,7 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
         return RuleOutcome::Wait(waiting);
     }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
-    let member = cluster.desired.identity.member(ordinal);
+    let member = cluster.desired.identity.member_name(ordinal);
     let leftover = |what| RuleOutcome::Wait(Waiting::Leftovers { member, what });
     let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
     if cluster.observed.pods.contains_key(&ordinal) && is_above {
@@ -39,7 +39,7 @@ pub(in crate::plan) fn transfer_leadership(
     leaving: u64,
 ) -> Option<Action> {
     if cluster.desired.size == 0
-        && let Some(action) = transfer_to_external(cluster, from)
+        && let Some(action) = transfer_leadership_to_external(cluster, from)
     {
         return Some(action);
     }
@@ -47,9 +47,12 @@ pub(in crate::plan) fn transfer_leadership(
     Some(Action::MoveLeader { from, to, id })
 }
 
-pub(in crate::plan) fn transfer_to_external(cluster: &Cluster<'_>, from: u32) -> Option<Action> {
+pub(in crate::plan) fn transfer_leadership_to_external(
+    cluster: &Cluster<'_>,
+    from: u32,
+) -> Option<Action> {
     let other = cluster.external_voters().find(|it| cluster.gate.is_healthy(it.id))?;
-    let from = cluster.desired.identity.member(from);
+    let from = cluster.desired.identity.member_name(from);
     Some(Action::PassLeadership { from, to: cluster.member_name(other.id), id: other.id })
 }
 
@@ -60,7 +63,7 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
         .voters()
         .filter(|(_, member)| member.id != leaving && cluster.gate.is_healthy(member.id))
         .max_by_key(|(ordinal, member)| {
-            let applied = cluster.observed.report_of(member.id).map_or(0, |r| r.applied_index);
+            let applied = cluster.observed.report_by_id(member.id).map_or(0, |r| r.applied_index);
             (applied, std::cmp::Reverse(*ordinal))
         })
         .map(|(ordinal, member)| (ordinal, member.id))
@@ -73,7 +76,7 @@ fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let is_down =
         |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
     let mut voters = cluster.external_voters().map(|it| it.id);
-    let id = voters.find(|id| observed.report_of(*id).is_none() && is_down(*id))?;
+    let id = voters.find(|id| observed.report_by_id(*id).is_none() && is_down(*id))?;
     let (why, advice) =
         (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
     let why = format!("{why}; etcd rejects new members until this voter is back; {advice}");

@@ -21,9 +21,9 @@ const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
 const BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
 /// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
-const RESYNC_DELAY: SignedDuration = SignedDuration::from_secs(2);
+const VOLUME_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(2);
 /// Exit codes of a process killed by SIGKILL or SIGTERM.
-const KILLED_EXIT_CODES: [i32; 2] = [137, 143];
+const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
 /// Recreates a pod whose killed container waits in the kubelet's restart back-off. A new pod starts without back-off.
 pub(in crate::plan) fn skip_backoff(
@@ -31,7 +31,7 @@ pub(in crate::plan) fn skip_backoff(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Action> {
-    if desired.size == 0 || approval::is_forced_start_configured(observed) {
+    if desired.size == 0 || approval::is_force_new_cluster_set(observed) {
         return None;
     }
     let mut pods = observed.pods.iter();
@@ -48,13 +48,14 @@ pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> 
     // A seed pod has bound such a PVC before any member existed.
     let is_seeded =
         |ordinal| observed.claims.get(ordinal).is_some_and(|it| it.first_seed.is_some());
-    let (ordinal, pod) =
-        pods.find(|(it, pod)| !is_seeded(*it) && needs_resync(observed, **it, pod, now))?;
+    let (ordinal, pod) = pods.find(|(it, pod)| {
+        !is_seeded(*it) && is_stuck_in_volume_backoff(observed, **it, pod, now)
+    })?;
     Some(Action::WakeKubelet { ordinal: *ordinal, uid: pod.uid.clone() })
 }
 
 /// Whether `pod` seems stuck in the kubelet's volume back-off, although the PVC of `ordinal` is now bound.
-pub(in crate::plan) fn needs_resync(
+pub(in crate::plan) fn is_stuck_in_volume_backoff(
     observed: &Observed,
     ordinal: u32,
     pod: &PodView,
@@ -66,7 +67,7 @@ pub(in crate::plan) fn needs_resync(
     is_stuck
         && !pod.resynced
         && claim.is_some_and(|claim| claim.bound && !claim.terminating)
-        && age.is_some_and(|age| age >= RESYNC_DELAY)
+        && age.is_some_and(|age| age >= VOLUME_BACKOFF_DETECTION_DELAY)
 }
 
 /// Whether a container that ran normally was killed and is in restart back-off. The kubelet reports `CrashLoopBackOff`
@@ -79,7 +80,7 @@ fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
             .finished
             .is_some_and(|finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY),
     };
-    let killed = KILLED_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
+    let killed = SIGKILL_SIGTERM_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
     let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_CONTAINER_UPTIME);
     waits && killed && ran_well && !pod.terminating
 }

@@ -49,11 +49,11 @@ pub(in crate::plan) fn preserve_fence(
 }
 
 /// Restarts the next member whose configuration file is fenced, moving leadership away first.
-pub(in crate::plan) fn stop_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
+pub(in crate::plan) fn stop_next_fenced_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut waiting = None;
     for name in &desired.fenced {
-        let (ordinal, member) = match find_fenceable(cluster, name) {
+        let (ordinal, member) = match find_member_to_fence(cluster, name) {
             Ok(found) => found,
             Err(why) => {
                 waiting = waiting.or(Some(Waiting::NotFenced { member: name.clone(), why }));
@@ -74,7 +74,10 @@ pub(in crate::plan) fn stop_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
-fn find_fenceable<'a>(cluster: &Cluster<'a>, name: &str) -> Result<(u32, &'a Member), String> {
+fn find_member_to_fence<'a>(
+    cluster: &Cluster<'a>,
+    name: &str,
+) -> Result<(u32, &'a Member), String> {
     let (ordinal, id) = parse_fence_entry(cluster.desired, name);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member")?;
@@ -97,20 +100,23 @@ pub(in crate::plan) fn wait_while_fenced(cluster: &Cluster<'_>) -> Option<Waitin
             && is_config_fenced(desired, observed, **ordinal)
     })?;
     let is_resized = cluster.voter_count() != desired.size;
-    Some(Waiting::Fenced { member: desired.identity.member(*ordinal), is_resized })
+    Some(Waiting::Fenced { member: desired.identity.member_name(*ordinal), is_resized })
 }
 
 /// Restarts a pod that is no longer fenced. The kubelet would take minutes to pick up the new configuration file.
-pub(in crate::plan) fn restart_unfenced(desired: &Desired, observed: &Observed) -> Option<Action> {
+pub(in crate::plan) fn restart_unfenced_member(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Action> {
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
-        has_exited_fenced(pod)
+        has_exited_due_to_fence(pod)
             && !pod.terminating
             && !is_config_fenced(desired, observed, **ordinal)
     })?;
     restart::restart_pod_action(observed, *ordinal, RestartReason::Released)
 }
 
-pub(in crate::plan) fn is_any_fenced(desired: &Desired, observed: &Observed) -> bool {
+pub(in crate::plan) fn is_any_member_fenced(desired: &Desired, observed: &Observed) -> bool {
     let files = observed.config.iter().flatten();
     files.into_iter().any(|(_, file)| member_config::is_fenced(file)) && !desired.fenced.is_empty()
 }
@@ -136,7 +142,7 @@ fn is_serving(observed: &Observed, ordinal: u32) -> bool {
     pod.is_some_and(|pod| pod.joined || observed.report_by_ordinal(ordinal).is_some())
 }
 
-fn has_exited_fenced(pod: &PodView) -> bool {
+fn has_exited_due_to_fence(pod: &PodView) -> bool {
     !pod.running && data_loss::last_exit_cause(pod) == Some(ExitCause::Fenced)
 }
 

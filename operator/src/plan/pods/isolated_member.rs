@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::restart;
 use crate::{
     observe::Observed,
-    plan::{Action, Cluster, RestartReason, quorum, recovery::approval},
+    plan::{Action, Cluster, RestartReason, quorum_size, recovery::approval},
     validate::Desired,
 };
 
@@ -24,8 +24,9 @@ const MIN_ISOLATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 /// Returns how long a member may be leaderless before it is restarted. An election takes one to two election timeouts,
 /// and as long again after a split vote.
 fn isolation_timeout(desired: &Desired) -> SignedDuration {
-    MIN_ISOLATION_TIMEOUT
-        .max(SignedDuration::from_millis(desired.options.effective_election_ms().saturating_mul(4)))
+    MIN_ISOLATION_TIMEOUT.max(SignedDuration::from_millis(
+        desired.options.effective_election_timeout_ms().saturating_mul(4),
+    ))
 }
 
 pub(in crate::plan) fn restart_isolated_voter(
@@ -40,18 +41,18 @@ pub(in crate::plan) fn restart_isolated_voter(
 
 /// Restarts one voter if a majority of voters is running but has no leader. The restart reconnects that voter to all
 /// its peers, which may be enough, so the next restart waits until every pod has run for `isolation_timeout`.
-pub(in crate::plan) fn restart_without_quorum(
+pub(in crate::plan) fn restart_isolated_without_quorum(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Action> {
-    if desired.size == 0 || approval::is_forced_start_configured(observed) {
+    if desired.size == 0 || approval::is_force_new_cluster_set(observed) {
         return None;
     }
     let timeout = isolation_timeout(desired);
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let answering = observed.responding_voters();
-    let enough = answering.len() >= quorum(voters.count()).max(2);
+    let enough = answering.len() >= quorum_size(voters.count()).max(2);
     let leaderless = answering.iter().all(|(_, report)| report.leader.is_none());
     let settled = observed.pods.values().all(|pod| {
         let times = [pod.created, pod.started].into_iter().flatten();

@@ -7,7 +7,7 @@
 use super::restart;
 use crate::{
     observe::{Observed, PodView},
-    plan::{Action, RestartReason, membership::deleted_claim, quorum},
+    plan::{Action, RestartReason, membership::deleted_claim, quorum_size},
     validate::Desired,
 };
 
@@ -25,11 +25,11 @@ fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
     let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
     locked
         .map(|(ordinal, _)| *ordinal)
-        .filter(|it| deleted_claim::loses_data_with_pod(desired, observed, *it))
+        .filter(|it| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it))
         .collect()
 }
 
-pub(in crate::plan) fn restart_next_member(
+pub(in crate::plan) fn restart_member_with_lost_ca(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Action> {
@@ -37,7 +37,7 @@ pub(in crate::plan) fn restart_next_member(
     // If the restarted members are no majority, they would be isolated, and new writes would reach only the deleted
     // volumes.
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
-    if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum(voters) {
+    if !pinned.is_empty() && voters.saturating_sub(pinned.len()) < quorum_size(voters) {
         return None;
     }
     let replicas = usize::try_from(observed.stateful_set.as_ref()?.replicas).ok()?;
@@ -45,10 +45,11 @@ pub(in crate::plan) fn restart_next_member(
         return None;
     }
     let can_be_left = |(ordinal, pod): (&u32, &PodView)| {
-        let name = desired.identity.member(*ordinal);
+        let name = desired.identity.member_name(*ordinal);
         let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);
         // A learner with the new CA exits until the voters trust it too.
-        (pod.is_active() || !is_voter) && (pod.ready || pod.accepted == desired.accepted)
+        (pod.is_running_and_not_deleted() || !is_voter)
+            && (pod.ready || pod.accepted == desired.accepted)
     };
     let (ordinal, pod) = observed.pods.iter().rev().find(|(ordinal, pod)| {
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);

@@ -6,31 +6,39 @@ use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 
 use super::template;
 use crate::{
-    api::WindowState, cluster::identity::MAINTENANCE_ANNOTATION, etcd::MemberReport,
-    observe::Observed, plan::Waiting, resources::stateful_set::RENDERING_VERSION,
-    validate::Desired,
+    api::MaintenanceWindowState, cluster::identity::MAINTENANCE_ANNOTATION,
+    etcd::MemberStatusResponse, observe::Observed, plan::Waiting,
+    resources::stateful_set::RENDERING_VERSION, validate::Desired,
 };
 
 const APPROVAL_VALIDITY_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
-pub(crate) fn is_window_closed(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
-    effective_window_state(desired, observed, now) != WindowState::Open
+pub(crate) fn must_defer_maintenance(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
+    effective_window_state(desired, observed, now) != MaintenanceWindowState::Open
 }
 
 /// Returns whether the maintenance window is open. A `NOSPACE` alarm forces it open, because freeing space is urgent.
-fn effective_window_state(desired: &Desired, observed: &Observed, now: Timestamp) -> WindowState {
-    let is_full = observed.all_reports().any(MemberReport::has_space_alarm);
-    if is_full { WindowState::Open } else { window_state(desired, now) }
+fn effective_window_state(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> MaintenanceWindowState {
+    let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
+    if is_full { MaintenanceWindowState::Open } else { maintenance_window_state(desired, now) }
 }
 
 /// Whether maintenance must wait: no maintenance window is open, and the user has not approved it by annotation.
-pub(in crate::plan) fn is_outside_window(desired: &Desired, now: Timestamp) -> bool {
-    window_state(desired, now) != WindowState::Open
+pub(in crate::plan) fn is_outside_maintenance_window(desired: &Desired, now: Timestamp) -> bool {
+    maintenance_window_state(desired, now) != MaintenanceWindowState::Open
 }
 
-fn window_state(desired: &Desired, now: Timestamp) -> WindowState {
-    let windows = desired.maintenance.as_ref().filter(|_| !is_approved(desired, now));
-    windows.map_or(WindowState::Open, |windows| windows.state_at(now))
+fn maintenance_window_state(desired: &Desired, now: Timestamp) -> MaintenanceWindowState {
+    let windows = desired.maintenance.as_ref().filter(|_| !is_maintenance_approved(desired, now));
+    windows.map_or(MaintenanceWindowState::Open, |windows| windows.state_at(now))
 }
 
 /// Returns the reason for waiting if the maintenance window is closed. `what` describes the deferred work.
@@ -40,7 +48,8 @@ pub(in crate::plan) fn wait_for_window(
     now: Timestamp,
     what: String,
 ) -> Option<Waiting> {
-    let WindowState::Closed(opens) = effective_window_state(desired, observed, now) else {
+    let MaintenanceWindowState::Closed(opens) = effective_window_state(desired, observed, now)
+    else {
         return None;
     };
     let unread = desired.approved_at.clone().filter(|it| parse_approval_time(it).is_none());
@@ -55,7 +64,7 @@ pub(in crate::plan) fn wait_for_window(
     Some(Waiting::OutsideWindow { what, opens, word: command, unread, is_edited })
 }
 
-fn is_approved(desired: &Desired, now: Timestamp) -> bool {
+fn is_maintenance_approved(desired: &Desired, now: Timestamp) -> bool {
     let since = desired.approved_at.as_deref().and_then(parse_approval_time);
     since.is_some_and(|since| since <= now && now.duration_since(since) < APPROVAL_VALIDITY_PERIOD)
 }

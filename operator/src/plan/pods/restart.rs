@@ -47,7 +47,7 @@ pub(super) fn restart_when_template_synced(
             change: template::version_change(desired, observed),
             done: 0,
             total: observed.pods.len(),
-            next: desired.identity.member(ordinal),
+            next: desired.identity.member_name(ordinal),
             asked: false,
             why: AWAITING_TEMPLATE_MESSAGE.to_owned(),
         }),

@@ -43,12 +43,13 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     let unhealthy: Vec<u64> = cluster.gate.unhealthy_voters().collect();
     let useless = |ordinal: u32, member: &Member, pod: &PodView| {
         if member.learner {
-            return observed.report_of(member.id).is_none();
+            return observed.report_by_id(member.id).is_none();
         }
         let is_unhealthy =
             unhealthy.contains(&member.id) && !is_pod_status_stale(observed, ordinal, pod);
         let others_are_healthy = unhealthy.iter().all(|id| *id == member.id);
-        let idle = !pod.ready && others_are_healthy && !is_rejoining(observed, member, pod, now);
+        let idle =
+            !pod.ready && others_are_healthy && !is_member_rejoining(observed, member, pod, now);
         is_unhealthy
             && cluster.gate.can_restart_unhealthy(member.id)
             && (!pod.running || idle || is_unready_in_long_outage(observed, ordinal, now))
@@ -59,7 +60,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
             template::is_outdated(desired, pod)
                 && !is_on_deleted_empty_claim(desired, observed, **ordinal)
                 && useless(**ordinal, member, pod)
-                && would_restart_help(desired, observed, pod, now)
+                && would_restart_change_pod(desired, observed, pod, now)
         })
     });
     match found {
@@ -72,12 +73,12 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
 /// executor would reject the restart in every reconcile, and the rule that replaces the member would never run.
 fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
-        && !deleted_claim::loses_data_with_pod(desired, observed, ordinal)
+        && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
 }
 
 /// Whether recreating `pod` would change anything. Always true unless spec edits are being postponed. In that case,
 /// true only if the pod's template or configuration is outdated, or if the user requested a restart.
-fn would_restart_help(
+fn would_restart_change_pod(
     desired: &Desired,
     observed: &Observed,
     pod: &PodView,
@@ -86,7 +87,7 @@ fn would_restart_help(
     pod.misconfigured
         || pod.restart_asked
         || template::differs_from_synced_template(observed, pod)
-        || !effective_spec::keeps_template(desired, observed, now)
+        || !effective_spec::keeps_current_pod_template(desired, observed, now)
 }
 
 /// Restarts a broken member. If spec edits are postponed, does not wait for them to reach the StatefulSet's template.
@@ -97,7 +98,8 @@ fn restart_with_effective_template(
     now: Timestamp,
 ) -> RuleOutcome {
     let set = template::synced_stateful_set(observed);
-    let is_kept = set.is_some() && effective_spec::keeps_template(desired, observed, now);
+    let is_kept =
+        set.is_some() && effective_spec::keeps_current_pod_template(desired, observed, now);
     match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
         Some(pod) => {
             let (uid, why) = (pod.uid.clone(), RestartReason::Outdated);
@@ -114,7 +116,7 @@ pub(in crate::plan) fn restart_broken_without_quorum(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Action> {
-    if desired.size == 0 || approval::is_forced_start_configured(observed) {
+    if desired.size == 0 || approval::is_force_new_cluster_set(observed) {
         return None;
     }
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
@@ -122,7 +124,7 @@ pub(in crate::plan) fn restart_broken_without_quorum(
             && !is_on_deleted_empty_claim(desired, observed, **ordinal)
             && !is_pod_status_stale(observed, **ordinal, pod)
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
-            && would_restart_help(desired, observed, pod, now)
+            && would_restart_change_pod(desired, observed, pod, now)
     })?;
     restart_with_effective_template(desired, observed, *ordinal, now).into_action()
 }
@@ -153,7 +155,9 @@ pub(in crate::plan) fn restart_next_outdated_member(
     if cluster.is_resizing() {
         return RuleOutcome::Settled;
     }
-    let wait = |why| RuleOutcome::Wait(rollout_progress(cluster, outdated.len(), ordinal, why));
+    let wait = |why| {
+        RuleOutcome::Wait(waiting_with_rollout_progress(cluster, outdated.len(), ordinal, why))
+    };
     if !is_asked(&(ordinal, member)) {
         let what = describe_rollout(template::version_change(desired, cluster.observed).as_ref());
         if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
@@ -184,7 +188,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         };
     }
     steps::transfer_leadership(cluster, ordinal, member.id)
-        .or_else(|| steps::transfer_to_external(cluster, ordinal))
+        .or_else(|| steps::transfer_leadership_to_external(cluster, ordinal))
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
@@ -209,8 +213,13 @@ fn is_pod_status_stale(observed: &Observed, ordinal: u32, pod: &PodView) -> bool
 }
 
 /// Whether an unready member is recovering: it has a leader and turned unready only recently. Quorum may need its vote.
-fn is_rejoining(observed: &Observed, member: &Member, pod: &PodView, now: Timestamp) -> bool {
-    let report = observed.report_of(member.id);
+fn is_member_rejoining(
+    observed: &Observed,
+    member: &Member,
+    pod: &PodView,
+    now: Timestamp,
+) -> bool {
+    let report = observed.report_by_id(member.id);
     let sees_leader = report.is_some_and(|report| report.leader.is_some());
     let long = |since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT;
     sees_leader && !pod.withdrawn.is_some_and(long)
@@ -229,7 +238,7 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
     let all_upgraded = members.all(|member| {
-        let report = observed.report_of(member.id);
+        let report = observed.report_by_id(member.id);
         let runs = report.and_then(|report| report.version.parse::<EtcdVersion>().ok());
         runs.is_some_and(|runs| runs.is_later_minor_than(version))
     });
@@ -264,13 +273,13 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
         return Some(format!("{name} is healthy ({why})"));
     }
     let observed = cluster.observed;
-    let leader = observed.leader().and_then(|id| observed.report_of(id))?;
+    let leader = observed.leader().and_then(|id| observed.report_by_id(id))?;
     cluster.voters().find_map(|(ordinal, member)| {
-        let name = cluster.desired.identity.member(ordinal);
+        let name = cluster.desired.identity.member_name(ordinal);
         let whole = cluster.desired.pod_template.has_extra_readiness_checks();
         let pod = observed.pods.get(&ordinal);
         let ready = pod.is_some_and(|pod| pod.ready && (pod.is_served || !whole));
-        let applied = observed.report_of(member.id).map_or(0, |report| report.applied_index);
+        let applied = observed.report_by_id(member.id).map_or(0, |report| report.applied_index);
         let behind = leader.raft_index.saturating_sub(applied);
         if !ready {
             Some(format!("{name} is ready"))
@@ -282,13 +291,18 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     })
 }
 
-fn rollout_progress(cluster: &Cluster<'_>, outdated: usize, next: u32, why: String) -> Waiting {
+fn waiting_with_rollout_progress(
+    cluster: &Cluster<'_>,
+    outdated: usize,
+    next: u32,
+    why: String,
+) -> Waiting {
     let (desired, total) = (cluster.desired, cluster.voters().count());
     Waiting::Rollout {
         change: template::version_change(desired, cluster.observed),
         done: total.saturating_sub(outdated),
         total,
-        next: desired.identity.member(next),
+        next: desired.identity.member_name(next),
         asked: cluster.observed.pods.get(&next).is_some_and(|pod| pod.restart_asked),
         why,
     }

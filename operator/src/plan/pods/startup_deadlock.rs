@@ -14,21 +14,21 @@ use crate::plan::{Action, Cluster, RestartReason};
 
 /// How long new members may run without joining the cluster before they count as deadlocked. An empty member needs less
 /// time than this to start, once all DNS names resolve.
-const JOIN_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
+const JOIN_DEADLOCK_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Restarts the deadlocked member with the highest ordinal. This closes the connections that block the other members.
 pub(in crate::plan) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let observed = cluster.observed;
     let starting = cluster.members.iter().filter_map(|(ordinal, member)| {
         let pod = observed.pods.get(ordinal)?;
-        let joins = pod.is_active() && !pod.joined;
-        let is_new = !member.has_started() && observed.report_of(member.id).is_none();
+        let joins = pod.is_running_and_not_deleted() && !pod.joined;
+        let is_new = !member.has_started() && observed.report_by_id(member.id).is_none();
         (joins && is_new).then_some((*ordinal, pod.started))
     });
     let starting: Vec<(u32, Option<Timestamp>)> = starting.collect();
-    let are_overdue = starting
-        .iter()
-        .all(|(_, since)| since.is_some_and(|since| now.duration_since(since) >= JOIN_TIMEOUT));
+    let are_overdue = starting.iter().all(|(_, since)| {
+        since.is_some_and(|since| now.duration_since(since) >= JOIN_DEADLOCK_TIMEOUT)
+    });
     let (last, _) = starting.last().filter(|_| starting.len() > 1 && are_overdue)?;
     restart::restart_pod_action(observed, *last, RestartReason::Standoff)
 }

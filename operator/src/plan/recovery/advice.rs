@@ -5,20 +5,20 @@
 
 use jiff::Timestamp;
 
-use super::quorum_loss::LearnerCopy;
+use super::quorum_loss::LearnerDataCopy;
 use crate::{
-    agent::protocol::LATEST_TARGET,
+    agent::protocol::LATEST_RESTORE_TARGET,
     cluster::identity::{
-        ClusterIdentity, DATA_MOUNT, RECOVERY_ANNOTATION, RESTORE_ANNOTATION, data_dir,
+        ClusterIdentity, DATA_MOUNT, RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, data_dir,
     },
-    etcd::MemberReport,
-    observe::{OUTAGE_PREFIX, Observed},
+    etcd::MemberStatusResponse,
+    observe::{OUTAGE_TIME_PREFIX, Observed},
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
         restore::request::outage_start,
     },
-    restorable::{DataCopies, RecoverySource, RestorableRevisions},
+    restorable::{DataCopyRevisions, RecoverySource, RestorableRevisions},
     validate::Desired,
 };
 
@@ -45,10 +45,11 @@ pub(in crate::plan) fn quorum_loss_advice(
     approval: Option<String>,
     now: Timestamp,
 ) -> Advice {
-    let learner = LearnerCopy::newest(desired, observed, now).filter(|_| approval.is_some());
+    let learner = LearnerDataCopy::with_highest_revision(desired, observed, now)
+        .filter(|_| approval.is_some());
     if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
         let mut advice = advice_with_survivor(desired, observed, survivor, approval, now);
-        if let Some(learner) = learner.filter(|it| is_ahead_of(it, survivor, observed)) {
+        if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
             advice.message =
                 format!("{steps}. The alternative loses more data: {}", advice.message);
@@ -79,7 +80,7 @@ pub(in crate::plan) fn deleted_claim_advice(
     let revision = observed.revision_from_metrics(ordinal);
     let stored = backed_up_revision(observed);
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
-    let Some((stored, restore)) = stored.zip(restore_latest_request(observed, now)) else {
+    let Some((stored, restore)) = stored.zip(latest_backup_restore_request(observed, now)) else {
         let message = save_data_advice(desired, observed, ordinal);
         return Advice { message, ..Advice::default() };
     };
@@ -89,7 +90,7 @@ pub(in crate::plan) fn deleted_claim_advice(
         external_members_warning(&desired.identity, observed)
     );
     let advice = Advice { message, approvals: vec![restore] };
-    prepend_external_removal(&desired.identity, observed, advice)
+    prepend_remove_externals_advice(&desired.identity, observed, advice)
 }
 
 /// Explains how to save the data of a member whose PVC was deleted. The command that deletes its pod is included only
@@ -103,21 +104,21 @@ pub(in crate::plan) fn save_data_advice(
     let has_lasting_copy = |it: &u32| {
         let has_data =
             observed.report_by_ordinal(*it).is_some() || observed.unserved.contains_key(it);
-        has_data && !deleted_claim::loses_data_with_pod(desired, observed, *it)
+        has_data && !deleted_claim::would_pod_deletion_lose_data(desired, observed, *it)
     };
     let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());
     let has_backup = latest.is_some_and(|it| it.name.is_some());
     if !has_backup && !observed.pods.keys().any(has_lasting_copy) {
         return SAVE_DATA_FIRST_HINT.to_owned();
     }
-    let member = desired.identity.member(ordinal);
+    let member = desired.identity.member_name(ordinal);
     format!(
         "{SAVE_DATA_FIRST_HINT}. To continue without saving, and lose any writes that only this member has: `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
 /// Prepends the step that removes the external voters, because a restore does not start while they exist.
-fn prepend_external_removal(
+fn prepend_remove_externals_advice(
     identity: &ClusterIdentity,
     observed: &Observed,
     mut advice: Advice,
@@ -136,7 +137,7 @@ fn prepend_external_removal(
 /// Returns the advice for a cluster without quorum in which an external voter still responds. A recovery while that
 /// voter runs could cause a split brain.
 fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
-    let is_our_voter = |report: &&MemberReport| {
+    let is_our_voter = |report: &&MemberStatusResponse| {
         !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
     };
     let answers = observed.others.answers.iter();
@@ -192,17 +193,25 @@ fn unresponsive_voter_advice(
     (!steps.is_empty()).then_some(Advice { message, approvals })
 }
 
-fn is_ahead_of(learner: &LearnerCopy, survivor: &Survivor, observed: &Observed) -> bool {
+fn is_learner_data_newest(
+    learner: &LearnerDataCopy,
+    survivor: &Survivor,
+    observed: &Observed,
+) -> bool {
     let revision = observed.revision_from_metrics(survivor.ordinal);
     let stored = backed_up_revision(observed);
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
 /// Explains how to restore a learner's database file, which works whether or not the learner serves clients.
-fn learner_restore_advice(desired: &Desired, observed: &Observed, learner: &LearnerCopy) -> String {
+fn learner_restore_advice(
+    desired: &Desired,
+    observed: &Observed,
+    learner: &LearnerDataCopy,
+) -> String {
     let identity @ ClusterIdentity { name, namespace, .. } = &desired.identity;
     let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
-    let member = identity.member(learner.ordinal);
+    let member = identity.member_name(learner.ordinal);
     let copy = format!("the learner {member} has a copy of the data (revision {revision})");
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
         return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
@@ -219,11 +228,11 @@ fn learner_restore_advice(desired: &Desired, observed: &Observed, learner: &Lear
 fn advice_without_survivor(
     desired: &Desired,
     observed: &Observed,
-    learner: Option<&LearnerCopy>,
+    learner: Option<&LearnerDataCopy>,
     now: Timestamp,
 ) -> Advice {
-    let restore = restore_latest_request(observed, now);
-    let any = current_outage_request("BACKUP", observed, now);
+    let restore = latest_backup_restore_request(observed, now);
+    let any = current_outage_restore_request("BACKUP", observed, now);
     let revision = backed_up_revision(observed).filter(|_| is_archived_revision_known(observed));
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
@@ -261,17 +270,17 @@ fn advice_with_survivor(
     now: Timestamp,
 ) -> Advice {
     let (identity, member) = (&desired.identity, &survivor.member);
-    let recovery = Approval { annotation: RECOVERY_ANNOTATION, value: approval };
+    let recovery = Approval { annotation: RECOVER_QUORUM_ANNOTATION, value: approval };
     let warning = external_members_warning(identity, observed);
     let recover = format!("{}{warning}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let restorable = RestorableRevisions::from_copies(DataCopies {
+    let restorable = RestorableRevisions::from_copies(DataCopyRevisions {
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
     let start = format!("{}if they cannot be brought back", recovery_warnings(desired, observed));
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
-        (revision, restorable.highest_revision(), restore_latest_request(observed, now))
+        (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
     {
         let message = format!(
             "{start}, restore revision {stored} from the backup store: {}. {member} has only revision {revision}; to \
@@ -279,9 +288,9 @@ fn advice_with_survivor(
             restore.kubectl_command(identity)
         );
         let advice = Advice { message, approvals: vec![restore, recovery] };
-        return prepend_external_removal(identity, observed, advice);
+        return prepend_remove_externals_advice(identity, observed, advice);
     }
-    let compared = match (revision, restorable.highest_in_store()) {
+    let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_archived_revision_known(observed) => {
             " (the continuous backup may have more: its pod does not answer)".to_owned()
         }
@@ -300,11 +309,11 @@ fn advice_with_survivor(
 }
 
 fn backed_up_revision(observed: &Observed) -> Option<i64> {
-    RestorableRevisions::from_copies(backup_store_revisions(observed)).highest_in_store()
+    RestorableRevisions::from_copies(backup_store_revisions(observed)).highest_revision_in_store()
 }
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
-fn backup_store_revisions(observed: &Observed) -> DataCopies {
+fn backup_store_revisions(observed: &Observed) -> DataCopyRevisions {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
@@ -312,9 +321,9 @@ fn backup_store_revisions(observed: &Observed) -> DataCopies {
         |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
     // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
-    DataCopies {
+    DataCopyRevisions {
         snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
-        ..DataCopies::default()
+        ..DataCopyRevisions::default()
     }
 }
 
@@ -324,16 +333,20 @@ fn is_archived_revision_known(observed: &Observed) -> bool {
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
 
-fn restore_latest_request(observed: &Observed, now: Timestamp) -> Option<Approval> {
+fn latest_backup_restore_request(observed: &Observed, now: Timestamp) -> Option<Approval> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
     let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
-    Some(current_outage_request(if is_elsewhere { name } else { LATEST_TARGET }, observed, now))
+    Some(current_outage_restore_request(
+        if is_elsewhere { name } else { LATEST_RESTORE_TARGET },
+        observed,
+        now,
+    ))
 }
 
 /// Returns a `restore` annotation for `target` that is valid only during the current outage. If the user applies it
 /// after the cluster has recovered, it rolls nothing back.
-fn current_outage_request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
+fn current_outage_restore_request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 
@@ -345,7 +358,7 @@ pub(in crate::plan) fn outage_restore_request(
 ) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
     let outage = outage.strftime("%Y%m%dT%H%M%SZ");
-    let value = format!("{cluster}/{target}/anyway/{OUTAGE_PREFIX}{outage}");
+    let value = format!("{cluster}/{target}/anyway/{OUTAGE_TIME_PREFIX}{outage}");
     Approval { annotation: RESTORE_ANNOTATION, value }
 }
 
@@ -354,7 +367,7 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
     let mismatch = mismatch
         .map(|given| format!("the annotation value {given:?} does not match this quorum loss; "));
     let stop = observed.second_cluster.map(|_| {
-        let first = desired.identity.member(0);
+        let first = desired.identity.member_name(0);
         format!("stop the clients, since {first} takes writes that will be lost; ")
     });
     mismatch.into_iter().chain(stop).collect()

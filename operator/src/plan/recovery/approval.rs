@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
-    api::{AVAILABLE, EtcdClusterStatus, QUORUM_LOST},
+    api::{AVAILABLE, EtcdClusterStatus, REASON_QUORUM_LOST},
     etcd::Member,
     observe::Observed,
     plan::membership::data_loss,
@@ -22,13 +22,13 @@ const MIN_OUTAGE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Whether any member's configuration file has `force-new-cluster`. While this is true, only the quorum recovery may
 /// restart pods, because etcd must start with that flag exactly once.
-pub(in crate::plan) fn is_forced_start_configured(observed: &Observed) -> bool {
+pub(in crate::plan) fn is_force_new_cluster_set(observed: &Observed) -> bool {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.any(|file| member_config::forces_new_cluster(file))
 }
 
 /// Returns the annotation value that would approve the next recovery: `CLUSTER_ID/NUMBER`.
-pub(in crate::plan) fn expected_approval(status: &EtcdClusterStatus) -> Option<String> {
+pub(in crate::plan) fn next_recovery_approval_value(status: &EtcdClusterStatus) -> Option<String> {
     let cluster = status.cluster_id.as_deref()?;
     let number = status.recoveries + status.unused_approvals + 1;
     Some(format!("{cluster}/{number}"))
@@ -36,17 +36,21 @@ pub(in crate::plan) fn expected_approval(status: &EtcdClusterStatus) -> Option<S
 
 /// Whether the user's approval has expired: quorum has returned, a new outage has begun, or the survivor has lost its
 /// data.
-pub(crate) fn is_approval_expired(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+pub(crate) fn is_recovery_approval_expired(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
     let recovers = |member: &Member| desired.identity.parse_recovery_number(&member.name).is_some();
     let over = match observed.membership.members() {
         Some(members) => desired.size > 0 && !members.iter().any(recovers),
-        None if is_forced_start_configured(observed) => {
+        None if is_force_new_cluster_set(observed) => {
             has_survivor_lost_data(desired, observed, now)
         }
         None => is_new_outage(observed),
     };
     over && desired.recovery_token.is_some()
-        && desired.recovery_token == expected_approval(&observed.status)
+        && desired.recovery_token == next_recovery_approval_value(&observed.status)
 }
 
 /// Whether quorum returned and was lost again since the status recorded the outage. A commit index beyond
@@ -64,11 +68,11 @@ pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
 
 /// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. Each member's `lastSeen` is checked too, because
 /// `Available` may have turned `False` earlier for another reason, such as a stop or a full database.
-pub(in crate::plan) fn is_outage_long_enough(observed: &Observed, now: Timestamp) -> bool {
+pub(in crate::plan) fn has_outage_lasted_min_period(observed: &Observed, now: Timestamp) -> bool {
     let long = |since: &Time| now.duration_since(since.0) >= MIN_OUTAGE_PERIOD;
     let available = observed.status.conditions.iter().find(|it| it.type_ == AVAILABLE);
     let is_lost = available.is_some_and(|it| {
-        it.status == "False" && it.reason == QUORUM_LOST && long(&it.last_transition_time)
+        it.status == "False" && it.reason == REASON_QUORUM_LOST && long(&it.last_transition_time)
     });
     let mut silent = observed.status.members.iter().filter_map(|it| it.last_seen.as_ref());
     is_lost && silent.all(long)
@@ -81,14 +85,17 @@ pub(super) fn has_survivor_lost_data(
     now: Timestamp,
 ) -> bool {
     let is_lost = |(ordinal, id)| {
-        observed.report_of(id).is_none()
+        observed.report_by_id(id).is_none()
             && data_loss::detect_data_loss(observed, ordinal, id, now).is_some()
     };
-    configured_survivor(desired, observed).is_some_and(is_lost)
+    force_new_cluster_member(desired, observed).is_some_and(is_lost)
 }
 
 /// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
-pub(super) fn configured_survivor(desired: &Desired, observed: &Observed) -> Option<(u32, u64)> {
+pub(super) fn force_new_cluster_member(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<(u32, u64)> {
     let identity = &desired.identity;
     observed.config.as_ref()?.iter().find_map(|(name, file)| {
         let recovery = identity.parse_recovery_number(member_config::member_name(file)?)?;

@@ -7,12 +7,12 @@ use std::{cmp::Reverse, fmt};
 use jiff::Timestamp;
 
 use crate::{
-    api::{AVAILABLE, EtcdClusterStatus, MemberStatus, RESUMING, STOPPED},
+    api::{AVAILABLE, EtcdClusterStatus, MemberStatus, REASON_RESUMING, REASON_STOPPED},
     observe::{Observed, parse_member_id},
     plan::{
         DataLoss,
         membership::{data_loss, deleted_claim},
-        quorum,
+        quorum_size,
     },
     validate::Desired,
 };
@@ -48,16 +48,16 @@ pub struct Survivor {
 
 /// A learner's copy of the data. It can be restored, but etcd cannot restart a cluster from it: with `force-new-cluster`
 /// a learner panics with "removed all voters".
-pub(in crate::plan) struct LearnerCopy {
+pub(in crate::plan) struct LearnerDataCopy {
     pub(in crate::plan) ordinal: u32,
     pub(in crate::plan) id: u64,
     /// The learner's revision, or `None` while the learner is not running.
     pub(in crate::plan) revision: Option<i64>,
 }
 
-impl LearnerCopy {
+impl LearnerDataCopy {
     /// Returns the copy with the highest revision, if any learner has received data and still has it.
-    pub(in crate::plan) fn newest(
+    pub(in crate::plan) fn with_highest_revision(
         desired: &Desired,
         observed: &Observed,
         now: Timestamp,
@@ -68,7 +68,7 @@ impl LearnerCopy {
                 (desired.identity.ordinal_of_name(&member.name)?, parse_member_id(&member.id)?);
             // The status records a volume once the member has answered on it.
             let has_received_data = member.volume.is_some()
-                || observed.report_of(id).is_some()
+                || observed.report_by_id(id).is_some()
                 || observed.unserved.get(&ordinal).is_some_and(|applied| *applied > 0);
             let revision = observed.revision_from_metrics(ordinal);
             (has_received_data && data_loss::detect_data_loss(observed, ordinal, id, now).is_none())
@@ -92,8 +92,9 @@ impl QuorumLoss {
         // Committed entries form one sequence, so the member with the most has all that the others have, whatever its
         // term.
         let revision = |it: &Survivor| observed.revision_from_metrics(it.ordinal);
-        let is_pinned =
-            |it: &Survivor| deleted_claim::loses_data_with_pod(desired, observed, it.ordinal);
+        let is_pinned = |it: &Survivor| {
+            deleted_claim::would_pod_deletion_lose_data(desired, observed, it.ordinal)
+        };
         let survivors = &mut loss.survivors;
         survivors.sort_by_key(|it| (Reverse((revision(it), it.index)), is_pinned(it), it.ordinal));
         loss
@@ -110,12 +111,12 @@ impl QuorumLoss {
         let (Some(ordinal), Some(id)) =
             (desired.identity.ordinal_of_name(&name), parse_member_id(&member.id))
         else {
-            return match parse_member_id(&member.id).and_then(|id| observed.report_of(id)) {
+            return match parse_member_id(&member.id).and_then(|id| observed.report_by_id(id)) {
                 Some(_) => self.external += 1,
                 None => self.silent.push((name, "external".to_owned())),
             };
         };
-        let report = observed.report_of(id);
+        let report = observed.report_by_id(id);
         self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
         if let Some(loss) = data_loss::detect_data_loss(observed, ordinal, id, now) {
             return self.lost.push((name, loss));
@@ -131,7 +132,7 @@ impl QuorumLoss {
     }
 
     pub(in crate::plan) fn is_permanent(&self) -> bool {
-        self.voters > 0 && self.voters - self.lost.len() < quorum(self.voters)
+        self.voters > 0 && self.voters - self.lost.len() < quorum_size(self.voters)
     }
 }
 
@@ -161,7 +162,7 @@ pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<T
     let mut conditions = status.conditions.iter();
     conditions
         .find(|it| {
-            let is_outage = ![STOPPED, RESUMING].contains(&it.reason.as_str());
+            let is_outage = ![REASON_STOPPED, REASON_RESUMING].contains(&it.reason.as_str());
             it.type_ == AVAILABLE && it.status == "False" && is_outage
         })
         .map(|condition| condition.last_transition_time.0)

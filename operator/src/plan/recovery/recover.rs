@@ -19,8 +19,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     advice::{Advice, deleted_claim_advice, quorum_loss_advice},
     approval::{
-        configured_survivor, expected_approval, has_survivor_lost_data, is_forced_start_configured,
-        is_new_outage, is_outage_long_enough,
+        force_new_cluster_member, has_outage_lasted_min_period, has_survivor_lost_data,
+        is_force_new_cluster_set, is_new_outage, next_recovery_approval_value,
     },
 };
 use crate::{
@@ -30,11 +30,12 @@ use crate::{
         bootstrap::CONFIG_REFRESH_PERIOD,
         first_pod_problem,
         membership::{
-            data_loss::started_from_pvc, deleted_claim::loses_data_with_pod, external_members,
+            data_loss::is_running_from_current_pvc, deleted_claim::would_pod_deletion_lose_data,
+            external_members,
         },
         outcome::RuleOutcome,
         pods::{fence, restart::restart_pod_action, template},
-        quorum,
+        quorum_size,
     },
     resources::member_config,
     validate::Desired,
@@ -48,7 +49,7 @@ const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a quorum recovery gives the restarted surviving member to become leader and publish its member name.
-const NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
+const MEMBER_NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
 /// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
 pub(in crate::plan) fn plan(
@@ -57,32 +58,32 @@ pub(in crate::plan) fn plan(
     now: Timestamp,
     why: &str,
 ) -> Plan {
-    let replicas = observed.replicas();
+    let replicas = observed.stateful_set_replicas();
     if let Some(plan) = continue_recovery(desired, observed, now) {
         return plan;
     }
     let loss = QuorumLoss::from_observed(desired, observed, now);
-    let led = loss.led >= quorum(loss.voters);
+    let led = loss.led >= quorum_size(loss.voters);
     let elsewhere = external_members::partition_advice(&desired.identity, observed);
     let may_act = !led
         && elsewhere.is_none()
         && observed.others.reports().next().is_none()
-        && (loss.is_permanent() || is_outage_long_enough(observed, now));
-    let expected = expected_approval(&observed.status);
+        && (loss.is_permanent() || has_outage_lasted_min_period(observed, now));
+    let expected = next_recovery_approval_value(&observed.status);
     let is_given = desired.recovery_token == expected && !is_new_outage(observed);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
         let (ordinal, id) = (survivor.ordinal, survivor.id);
-        let unserved = observed.report_of(id).is_none();
+        let unserved = observed.report_by_id(id).is_none();
         let pod = observed.pods.get(&ordinal).filter(|_| unserved);
         let earlier = pod.map(|pod| pod.uid.as_str());
-        return plan_forced_start(desired, observed, ordinal, id, earlier);
+        return plan_force_new_cluster(desired, observed, ordinal, id, earlier);
     }
     let config = config_without_quorum(desired, observed);
     let from_files =
         config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
     let pods = from_files.max().map_or(0, |highest| highest + 1);
     let survivor = loss.survivors.first().filter(|_| may_act);
-    let is_doomed = |it: &Survivor| loses_data_with_pod(desired, observed, it.ordinal);
+    let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
     let has_advice = may_act || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => {
@@ -115,27 +116,29 @@ pub(in crate::plan) fn plan(
 /// Plans the next step of the quorum recovery in progress, if a member is configured with `force-new-cluster`. If that
 /// member has lost its data, the recovery is abandoned (`None`) once the status shows the user's approval as expired.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
-    let (ordinal, id) = configured_survivor(desired, observed)?;
+    let (ordinal, id) = force_new_cluster_member(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
-        return (desired.recovery_token == expected_approval(&observed.status)).then(|| {
-            let member = desired.identity.member(ordinal);
-            let trouble = Some(observed.unresponsive_reason(ordinal));
-            Plan::wait(Waiting::Recovering { member, trouble })
-        });
+        return (desired.recovery_token == next_recovery_approval_value(&observed.status)).then(
+            || {
+                let member = desired.identity.member_name(ordinal);
+                let trouble = Some(observed.unresponsive_reason(ordinal));
+                Plan::wait(Waiting::Recovering { member, trouble })
+            },
+        );
     }
-    let replicas = observed.replicas();
+    let replicas = observed.stateful_set_replicas();
     let earlier = pre_recovery_pod_uid(observed);
-    let mut plan = plan_forced_start(desired, observed, ordinal, id, earlier);
+    let mut plan = plan_force_new_cluster(desired, observed, ordinal, id, earlier);
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_other_volumes(desired, observed, ordinal)
-        .or_else(|| restart_with_force_flag(observed, ordinal, id, earlier, now))
-        .or_else(|| restart_stale_member(observed, ordinal));
+        .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
+        .or_else(|| restart_pre_recovery_member(observed, ordinal));
     Some(plan)
 }
 
 /// Starts a recovery: plans a configuration that lists only the survivor, with `force-new-cluster`.
-fn plan_forced_start(
+fn plan_force_new_cluster(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
@@ -143,11 +146,11 @@ fn plan_forced_start(
     earlier_pod: Option<&str>,
 ) -> Plan {
     let recovery = observed.status.recoveries + 1;
-    let member = desired.identity.member(ordinal);
+    let member = desired.identity.member_name(ordinal);
     let file = member_config::force_new_cluster_file(desired, ordinal, id, recovery);
     Plan {
         config: Some(match earlier_pod {
-            Some(pod) => member_config::with_previous_pod(file, pod),
+            Some(pod) => member_config::with_previous_pod_uid(file, pod),
             None => file,
         }),
         protected_voters: 1,
@@ -165,7 +168,7 @@ fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
     files.find_map(|file| member_config::previous_pod_uid(file))
 }
 
-fn restart_with_force_flag(
+fn restart_with_force_new_cluster(
     observed: &Observed,
     ordinal: u32,
     id: u64,
@@ -174,7 +177,7 @@ fn restart_with_force_flag(
 ) -> Option<Action> {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
     let ran = pod.started.map(|started| now.duration_since(started));
-    let is_old = match (observed.report_of(id), ran) {
+    let is_old = match (observed.report_by_id(id), ran) {
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
@@ -189,7 +192,7 @@ fn restart_with_force_flag(
 
 /// Restarts a pod, other than the survivor's, that still runs a member of the old cluster. Such members could regain a
 /// majority and accept writes that would be lost. The new pod has no configuration until its member is added again.
-fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
+fn restart_pre_recovery_member(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
         let claim = observed.claims.get(ordinal);
@@ -201,16 +204,16 @@ fn restart_stale_member(observed: &Observed, survivor: u32) -> Option<Action> {
 
 /// Waits until `status.recoveries` includes the quorum recovery in progress, which makes the user's approval unusable.
 pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let (ordinal, _, recovery) = force_started_member(cluster)?;
+    let (ordinal, _, recovery) = recovery_survivor(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     (!counted).then(|| Waiting::Recovering {
-        member: cluster.desired.identity.member(ordinal),
+        member: cluster.desired.identity.member_name(ordinal),
         trouble: None,
     })
 }
 
 /// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
-fn force_started_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
+fn recovery_survivor(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
         let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
         Some((*ordinal, member.id, recovery))
@@ -219,9 +222,9 @@ fn force_started_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
 
 /// Ends a recovery by restarting the survivor without `force-new-cluster`.
 pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
-    let Some((ordinal, id, _)) = force_started_member(cluster) else { return RuleOutcome::Settled };
-    let member = cluster.desired.identity.member(ordinal);
-    if loses_data_with_pod(cluster.desired, cluster.observed, ordinal) {
+    let Some((ordinal, id, _)) = recovery_survivor(cluster) else { return RuleOutcome::Settled };
+    let member = cluster.desired.identity.member_name(ordinal);
+    if would_pod_deletion_lose_data(cluster.desired, cluster.observed, ordinal) {
         // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
         let recovered = cluster.observed.status.recovered_at.as_ref();
         let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
@@ -239,7 +242,7 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     }
     let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
     let started = pod.and_then(|pod| pod.started);
-    let is_named = started.is_some_and(|it| now.duration_since(it) >= NAME_PUBLISH_DELAY);
+    let is_named = started.is_some_and(|it| now.duration_since(it) >= MEMBER_NAME_PUBLISH_DELAY);
     let restart = restart_pod_action(cluster.observed, ordinal, RestartReason::RecoveryOver);
     match restart.filter(|_| is_named) {
         Some(action) => RuleOutcome::Act(action),
@@ -256,11 +259,14 @@ pub(in crate::plan) fn refresh_survivor_config(
     observed: &Observed,
 ) -> Option<Task> {
     let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
-    let (ordinal, ..) = force_started_member(&cluster)?;
+    let (ordinal, ..) = recovery_survivor(&cluster)?;
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
-    (loses_data_with_pod(desired, observed, ordinal) && !is_forced_start_configured(observed)).then(
-        || Task::RefreshConfig { pod: desired.identity.member(ordinal), uid: pod.uid.clone() },
-    )
+    (would_pod_deletion_lose_data(desired, observed, ordinal)
+        && !is_force_new_cluster_set(observed))
+    .then(|| Task::RefreshConfig {
+        pod: desired.identity.member_name(ordinal),
+        uid: pod.uid.clone(),
+    })
 }
 
 /// Returns an action that protects one more volume from deletion during a quorum recovery. The volumes of all members
@@ -272,10 +278,10 @@ pub(in crate::plan) fn retain_other_volumes(
 ) -> Option<Action> {
     // After a stale cache, the status may record no PVC for the member, or another one.
     let holds_data = |ordinal: u32, claim: &ClaimView| {
-        let name = desired.identity.member(ordinal);
+        let name = desired.identity.member_name(ordinal);
         let mut members = observed.status.members.iter();
         members.any(|it| it.name == name && it.volume.as_ref().is_none_or(|it| *it == claim.uid))
-            || started_from_pvc(observed, ordinal)
+            || is_running_from_current_pvc(observed, ordinal)
     };
     let claims = observed.claims.iter().filter(|(it, _)| **it != survivor);
     // An unbound PVC holds no data.
@@ -293,7 +299,9 @@ pub(in crate::plan) fn retain_deleted_volume(
 ) -> Option<Action> {
     let (ordinal, claim) = observed.claims.iter().find(|(ordinal, claim)| {
         let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
-        is_at_risk && except != Some(**ordinal) && loses_data_with_pod(desired, observed, **ordinal)
+        is_at_risk
+            && except != Some(**ordinal)
+            && would_pod_deletion_lose_data(desired, observed, **ordinal)
     })?;
     Some(retain_volume(*ordinal, claim))
 }
@@ -329,7 +337,7 @@ fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<Str
     });
     for (name, file) in &mut files {
         let ordinal = member_config::ordinal_of_file(&desired.identity, name);
-        let joining = member_config::with_existing_state(file);
+        let joining = member_config::with_cluster_state_existing(file);
         let updated = ordinal.and_then(|it| {
             let updated = member_config::with_desired_settings(desired, it, &joining)?;
             Some(fence::preserve_fence(desired, it, &joining, updated))
@@ -351,8 +359,11 @@ pub(in crate::plan) fn config_from_status(
     let files = voters.filter_map(|member| {
         let ordinal = desired.identity.ordinal_of_name(&member.name)?;
         let name = member_config::file_name(&desired.identity, ordinal);
-        let file =
-            member_config::started_member_file(desired, ordinal, parse_member_id(&member.id)?);
+        let file = member_config::config_for_started_member(
+            desired,
+            ordinal,
+            parse_member_id(&member.id)?,
+        );
         Some((name, file))
     });
     files.collect()

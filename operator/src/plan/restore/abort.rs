@@ -6,39 +6,40 @@
 
 use crate::{
     api::{RestorePhase, legacy_messages},
-    observe::{Observed, has_restore_started},
+    observe::{Observed, has_member_0_been_restored},
     plan::{Plan, recovery::recover, restore},
     validate::Desired,
 };
 
-/// The status message while a restore is being aborted. `legacy_messages::is_reverting` matches this text when the CRD lacks
+/// The status message while a restore is being aborted. `legacy_messages::is_restore_being_aborted` matches this text when the CRD lacks
 /// `status.restore`.
 const REVERTING_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 
 /// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
-    if !is_reverting(desired, observed) {
+    if !is_restore_being_aborted(desired, observed) {
         return None;
     }
-    let is_gone = is_stopping(observed) && observed.pods.is_empty() && is_abort_recorded(observed);
+    let is_gone =
+        are_all_pods_stopping(observed) && observed.pods.is_empty() && is_abort_recorded(observed);
     let before = recover::config_from_status(desired, observed);
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
-        ..restore::restoring_plan(None, Some(REVERTING_MESSAGE.to_owned()), false)
+        ..restore::restore_in_progress_plan(None, Some(REVERTING_MESSAGE.to_owned()), false)
     })
 }
 
 /// Whether an in-place restore is being aborted: the user cancelled it while the restored member was not running.
-pub(crate) fn is_reverting(desired: &Desired, observed: &Observed) -> bool {
-    has_restore_started(&desired.identity, observed)
+pub(crate) fn is_restore_being_aborted(desired: &Desired, observed: &Observed) -> bool {
+    has_member_0_been_restored(&desired.identity, observed)
         && is_abort_requested(observed)
-        && (is_stopping(observed) || is_first_member_failing(observed))
+        && (are_all_pods_stopping(observed) || is_first_member_failing(observed))
 }
 
-fn is_stopping(observed: &Observed) -> bool {
-    let replicas = observed.replicas();
+fn are_all_pods_stopping(observed: &Observed) -> bool {
+    let replicas = observed.stateful_set_replicas();
     replicas == 0 && observed.pods.values().all(|pod| pod.terminating)
 }
 
@@ -60,6 +61,6 @@ fn is_abort_requested(observed: &Observed) -> bool {
 fn is_abort_recorded(observed: &Observed) -> bool {
     match &observed.status.restore {
         Some(restore) => restore.phase == RestorePhase::Reverting,
-        None => legacy_messages::is_reverting(&observed.status),
+        None => legacy_messages::reports_restore_reverting(&observed.status),
     }
 }

@@ -17,13 +17,13 @@ use crate::{
     },
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
     etcd::Member,
-    observe::{Membership, Observed, PreRestoreBackup, has_restore_started},
+    observe::{Membership, Observed, PreRestoreBackup, has_member_0_been_restored},
     plan::{
         Plan, Precondition, Waiting, first_pod_problem,
         membership::deleted_claim,
-        pod_creation_rejected,
+        pod_rejection_wait_reason,
         pods::fence,
-        quorum,
+        quorum_size,
         recovery::{quorum_loss, recover},
         restore,
     },
@@ -41,10 +41,10 @@ pub(in crate::plan) fn plan(
     }
     if restored_cluster_id(desired, observed).is_some() {
         // The next status write records the new cluster ID, which completes the restore.
-        return Some(restore::restoring_plan(None, None, false));
+        return Some(restore::restore_in_progress_plan(None, None, false));
     }
     let lost = || lost_data::wait_for_new_request(desired, observed);
-    if has_restore_started(&desired.identity, observed) {
+    if has_member_0_been_restored(&desired.identity, observed) {
         let reverted = abort::plan(desired, observed);
         return reverted
             .or_else(lost)
@@ -59,32 +59,42 @@ pub(in crate::plan) fn plan(
         // The restore is already complete, and the observed status is stale.
         return None;
     }
-    let runs = observed.replicas() > 0;
+    let runs = observed.stateful_set_replicas() > 0;
     if let Some(view) = &observed.restore
         && observed.is_restore_source_unknown()
         && (!runs || awaits_restored_member(desired, observed))
     {
         // Members that were stopped for the restore must not restart because of a transient API error.
-        return Some(restore::restoring_plan(None, view.source.clone().err(), false));
+        return Some(restore::restore_in_progress_plan(None, view.source.clone().err(), false));
     }
     let source = ready_restore_source(desired, observed)?;
     if runs {
         if source.unsaved
             && let Some(keep) = recover::retain_deleted_volume(desired, observed, None)
         {
-            return Some(Plan { action: Some(keep), ..restore::restoring_plan(None, None, false) });
+            return Some(Plan {
+                action: Some(keep),
+                ..restore::restore_in_progress_plan(None, None, false)
+            });
         }
         return Some(stop_all_members(desired, observed));
     }
     if let Some(problem) = describe_blocking_pod(desired, observed) {
         let since = quorum_loss::unavailable_since(&observed.status);
         let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
-        return Some(with_abort_hint(restore::restoring_plan(None, Some(problem), lasts)));
+        return Some(with_abort_hint(restore::restore_in_progress_plan(
+            None,
+            Some(problem),
+            lasts,
+        )));
     }
     if source.unsaved
         && let Some(keep) = recover::retain_other_volumes(desired, observed, 0)
     {
-        return Some(Plan { action: Some(keep), ..restore::restoring_plan(None, None, false) });
+        return Some(Plan {
+            action: Some(keep),
+            ..restore::restore_in_progress_plan(None, None, false)
+        });
     }
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let replaces = source.replaces.as_ref();
@@ -111,7 +121,7 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     let is_retry = awaits_restored_member(desired, observed);
     let config = Some(recover::config_from_status(desired, observed))
         .filter(|it| is_retry && !it.is_empty());
-    Plan { config, replicas: Some(0), ..restore::restoring_plan(None, None, false) }
+    Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
 }
 
 /// Returns [`Precondition::MayStop`] (no PVC is being deleted) if `plan` stops a cluster with quorum for a restore. The
@@ -135,7 +145,7 @@ fn with_abort_hint(mut plan: Plan) -> Plan {
 }
 
 fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let refused = || pod_creation_rejected(desired, observed).map(|it| it.to_string());
+    let refused = || pod_rejection_wait_reason(desired, observed).map(|it| it.to_string());
     let problem = first_pod_problem(desired, observed).or_else(refused);
     let created = observed.pods.get(&0).and_then(|pod| pod.created);
     let is_late = created.is_none_or(|it| now.duration_since(it) >= restore::POD_START_TIMEOUT);
@@ -158,18 +168,18 @@ pub(in crate::plan) fn ready_restore_source<'a>(
     let source = view.source.as_ref().ok()?;
     let is_for_this = source.replaces.is_some() && source.replaces == observed.status.cluster_id;
     let may = view.first == PreRestoreBackup::Done
-        && blocking_reason(desired, observed, source).is_none();
+        && restore_blocked_reason(desired, observed, source).is_none();
     (is_for_this && may).then_some(source)
 }
 
 /// Returns the reason, if any, why the in-place restore cannot proceed. Checks that matter only before stopping the
 /// members, such as for fenced members, are skipped afterwards: failing them would needlessly restart the cluster.
-fn blocking_reason(
+fn restore_blocked_reason(
     desired: &Desired,
     observed: &Observed,
     source: &RestoreSource,
 ) -> Option<String> {
-    let runs = observed.replicas() > 0;
+    let runs = observed.stateful_set_replicas() > 0;
     let refused = observed.refused_write.as_ref().filter(|_| runs);
     let refused =
         || refused.map(|(what, why)| format!("Kubernetes rejected the request to {what}: {why}"));
@@ -178,7 +188,7 @@ fn blocking_reason(
         Some(members) => members.iter().any(is_other),
         None => observed.has_external_voters(&desired.identity),
     };
-    if runs && fence::is_any_fenced(desired, observed) {
+    if runs && fence::is_any_member_fenced(desired, observed) {
         let why = "a member is fenced by the annotation etcd.etcd.io/fenced, and the restore would \
              change its volume: remove the annotation first";
         return Some(why.to_owned());
@@ -202,12 +212,15 @@ fn blocking_reason(
 const STOP_WRITES_HINT: &str =
     "; stop all writes: anything written after the snapshot is taken will be lost";
 
-pub(in crate::plan) fn pending_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+pub(in crate::plan) fn pending_restore_wait_reason(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Waiting> {
     observed.status.cluster_id.as_ref()?;
     let view = observed.restore.as_ref().filter(|_| desired.size > 0)?;
     let refused = match &view.source {
         Err(why) => Some(why.clone()),
-        Ok(source) => blocking_reason(desired, observed, source),
+        Ok(source) => restore_blocked_reason(desired, observed, source),
     };
     if let Some(why) = refused {
         return Some(Waiting::RestorePending { why, fault: !observed.is_restore_source_unknown() });
@@ -251,11 +264,11 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
 /// lost node, so they are ignored once they cannot form a quorum. Pod 0 is never ignored: the restore needs its volume.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
-    let few = observed.pods.len() < quorum(voters.count());
+    let few = observed.pods.len() < quorum_size(voters.count());
     let mut pods = observed.pods.iter();
     let found = pods.find(|(ordinal, pod)| **ordinal == 0 || !few || !pod.terminating);
     found.map(|(ordinal, pod)| {
-        let (name, node) = (desired.identity.member(*ordinal), pod.node.as_ref());
+        let (name, node) = (desired.identity.member_name(*ordinal), pod.node.as_ref());
         let from = node.map(|node| format!(" from node {node}"));
         format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default())
     })

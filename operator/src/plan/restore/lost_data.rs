@@ -24,14 +24,14 @@ pub(in crate::plan) fn wait_for_new_request(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Plan> {
-    let (source, pod) = detect_lost_restore(desired, observed)?;
-    let member = desired.identity.member(0);
-    if pod.is_some_and(PodView::is_active)
+    let (source, pod) = detect_lost_restored_data(desired, observed)?;
+    let member = desired.identity.member_name(0);
+    if pod.is_some_and(PodView::is_running_and_not_deleted)
         && observed.claims.get(&0).is_some_and(|it| it.terminating)
     {
         // The operator cannot reach the member, which may be serving from the only copy.
         let problem = format!("{member}: {SAVE_DATA_FIRST_HINT}");
-        return Some(restore::restoring_plan(None, Some(problem), true));
+        return Some(restore::restore_in_progress_plan(None, Some(problem), true));
     }
     if has_retry_request(observed, pod) {
         return None;
@@ -49,13 +49,14 @@ pub(in crate::plan) fn wait_for_new_request(
         // After a scale to 0 there is no pod whose creation time the request could name.
         replicas: observed.pods.is_empty().then_some(1),
         approvals: request.into_iter().collect(),
-        ..restore::restoring_plan(None, Some(problem), true)
+        ..restore::restore_in_progress_plan(None, Some(problem), true)
     })
 }
 
 /// Whether member 0 lost its data during an in-place restore, and the user has requested that the restore be repeated.
 pub(in crate::plan) fn is_retry_approved(desired: &Desired, observed: &Observed) -> bool {
-    detect_lost_restore(desired, observed).is_some_and(|(_, pod)| has_retry_request(observed, pod))
+    detect_lost_restored_data(desired, observed)
+        .is_some_and(|(_, pod)| has_retry_request(observed, pod))
 }
 
 /// Returns the new cluster ID and member ID of an in-place restore, once member 0's configuration file uses them.
@@ -69,7 +70,8 @@ pub(in crate::plan) fn configured_restore_ids(
     let requested =
         restore_source(observed).map(|it| it.backup.as_str()).or(requested.map(str::trim));
     let backups = on_claim.into_iter().chain(requested);
-    let mut ids = backups.map(|it| desired.identity.restored_ids(it, Some(replaces)));
+    let mut ids =
+        backups.map(|it| desired.identity.restored_cluster_and_member_id(it, Some(replaces)));
     let file = observed.config.as_ref()?.get(&member_config::file_name(&desired.identity, 0))?;
     ids.find(|(_, member)| member_config::member_id(file) == Some(*member))
 }
@@ -79,7 +81,7 @@ fn restore_source(observed: &Observed) -> Option<&RestoreSource> {
 }
 
 /// Detects that member 0 has lost its restored data. If so, returns the backup that was restored, and the member's pod.
-fn detect_lost_restore<'a>(
+fn detect_lost_restored_data<'a>(
     desired: &Desired,
     observed: &'a Observed,
 ) -> Option<(&'a RestoreSource, Option<&'a PodView>)> {
@@ -93,10 +95,10 @@ fn detect_lost_restore<'a>(
         Some(_) => pod
             .filter(|pod| !pod.running && pod.restarts > 0)
             .and_then(data_loss::last_exit_cause)
-            .is_some_and(|cause| cause.tell_of_a_loss()),
+            .is_some_and(|cause| cause.is_data_loss()),
         None => true,
     };
-    (is_lost && observed.report_of(member).is_none()).then_some((source, pod))
+    (is_lost && observed.report_by_id(member).is_none()).then_some((source, pod))
 }
 
 fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {

@@ -67,12 +67,12 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
         Err(why) => Some(why.clone()),
     };
     if refused.is_some() {
-        return restoring_plan(None, refused, true);
+        return restore_in_progress_plan(None, refused, true);
     }
-    let runs = observed.replicas();
+    let runs = observed.stateful_set_replicas();
     if runs > 0 || !observed.pods.is_empty() {
         // The StatefulSet was scaled by hand, and its pod holds the volume.
-        return Plan { replicas: Some(0), ..restoring_plan(None, None, false) };
+        return Plan { replicas: Some(0), ..restore_in_progress_plan(None, None, false) };
     }
     match pod {
         None => plan_next_attempt(Some(RestoreStep::Fetch), observed),
@@ -84,7 +84,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 /// volume is lost later, the ID keeps the operator from restoring again, which would silently drop acknowledged writes.
 fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let backup =
-        bootstrap::restored_backup(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
+        bootstrap::restored_backup_name(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
     let claim = observed.claims.get(&0)?;
     // Only the restore pod shows that the data directory fits the current peer URL. An earlier release deleted it first.
     let is_confirmed = observed.config.is_some()
@@ -105,10 +105,10 @@ pub(super) fn plan_next_attempt(step: Option<RestoreStep>, observed: &Observed) 
         Some(restore) => {
             restore.message.clone().filter(|_| restore.phase == RestorePhase::Restoring)
         }
-        None => legacy_messages::restore_failure(&observed.status),
+        None => legacy_messages::reported_restore_failure(&observed.status),
     };
     let lasts = trouble.is_some();
-    restoring_plan(step, trouble, lasts)
+    restore_in_progress_plan(step, trouble, lasts)
 }
 
 /// Returns an error message if the backup exceeds the database quota or does not fit on the first member's volume.
@@ -120,12 +120,13 @@ pub(super) fn check_backup_fits(
     let claim = observed.claims.get(&0);
     let has = claim.and_then(|claim| claim.capacity.as_ref().or(claim.requested.as_ref()));
     let has = has.unwrap_or(&desired.storage_size);
-    if let Some(size) = source.size.filter(|size| *size >= desired.options.quota_bytes()) {
+    if let Some(size) = source.size.filter(|size| *size >= desired.options.effective_quota_bytes())
+    {
         return Some(format!(
             "the backup needs {} MiB but the database quota is {} MiB: {}",
             size >> 20,
-            desired.options.quota_bytes() >> 20,
-            desired.defaults.raise_quota_advice()
+            desired.options.effective_quota_bytes() >> 20,
+            desired.defaults.advice_for_raising_quota()
         ));
     }
     // An in-place restore keeps the replaced data on the volume, along with the data from an earlier in-place restore
@@ -137,7 +138,7 @@ pub(super) fn check_backup_fits(
     let copies = 1 + i128::from(is_left && source.backed_up.is_none());
     let earlier = i128::from(earlier.unwrap_or_default()) * copies;
     let needed = i128::from(source.size?) + earlier + WAL_BYTES;
-    (quantity::to_units(has)? < needed).then(|| {
+    (quantity::to_whole_units(has)? < needed).then(|| {
         let mebibytes = (needed + (1 << 20) - 1) >> 20;
         format!(
             "the backup needs {mebibytes}Mi but the first member's volume has only {}: set \
@@ -162,7 +163,7 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
             let lasts = trouble.is_some() && is_old;
             let is_stuck = lasts && age.is_some_and(|age| age >= STUCK_POD_TIMEOUT);
             let step = is_stuck.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-            restoring_plan(step, trouble.clone(), lasts)
+            restore_in_progress_plan(step, trouble.clone(), lasts)
         }
         AgentState::Succeeded { message } => {
             let done = serde_json::from_str::<AgentOutcome>(message);
@@ -173,7 +174,7 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
             match claim.filter(|claim| !has_restored_backup(claim, &backup, replaces)) {
                 Some(claim) => {
                     let step = RestoreStep::Accept { claim: claim.uid.clone(), backup };
-                    restoring_plan(Some(step), None, false)
+                    restore_in_progress_plan(Some(step), None, false)
                 }
                 None => delete_restore_pod(pod, now),
             }
@@ -182,7 +183,7 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
             let pause = retry_delay(observed, *finished);
             let is_over = finished.is_none_or(|it| now.duration_since(it) >= pause);
             let step = is_over.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-            restoring_plan(step, Some(message.clone()), true)
+            restore_in_progress_plan(step, Some(message.clone()), true)
         }
     }
 }
@@ -203,19 +204,19 @@ fn retry_delay(observed: &Observed, finished: Option<Timestamp>) -> SignedDurati
 }
 
 /// How long a restore pod may keep terminating after its grace period before its node is reported as unreachable.
-const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+const POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// Returns a plan that reports a restore pod stuck terminating on an unreachable node. It blocks the volume until it is
 /// gone.
 fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
-    let late = now.duration_since(pod.gone_by?) >= TERMINATION_TIMEOUT;
+    let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
     let node = pod.node.as_ref().filter(|_| late)?;
     let trouble = format!(
         "pod {} is stuck terminating on unreachable node {node}: bring the node back, or delete \
          the Node object if it is permanently shut down",
         pod.name
     );
-    Some(restoring_plan(None, Some(trouble), true))
+    Some(restore_in_progress_plan(None, Some(trouble), true))
 }
 
 pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
@@ -223,14 +224,14 @@ pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
         return waiting;
     }
     let step = (!pod.terminating).then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
-    restoring_plan(step, None, false)
+    restore_in_progress_plan(step, None, false)
 }
 
 /// Returns the cluster ID and member ID for the restored data on the first member's volume.
 pub(super) fn restored_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating)?;
     let (backup, replaces) = (claim.restored.as_ref()?, claim.replaces.as_ref());
-    Some(desired.identity.restored_ids(backup, replaces))
+    Some(desired.identity.restored_cluster_and_member_id(backup, replaces))
 }
 
 pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan {
@@ -247,7 +248,7 @@ pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan
     }
 }
 
-pub(super) fn restoring_plan(
+pub(super) fn restore_in_progress_plan(
     step: Option<RestoreStep>,
     trouble: Option<String>,
     fault: bool,

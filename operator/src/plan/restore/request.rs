@@ -8,11 +8,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     api::{
-        AVAILABLE, BackupWaitReason, RESTORE_REJECTED, RestorePhase, RestoreStatus,
+        AVAILABLE, BackupWaitReason, REASON_RESTORE_REJECTED, RestorePhase, RestoreStatus,
         restore_target::RestoreTarget,
     },
     cluster::identity::RESTORE_ANNOTATION,
-    observe::{Observed, has_restore_started},
+    observe::{Observed, has_member_0_been_restored},
     validate::Desired,
 };
 
@@ -27,7 +27,7 @@ const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 /// the one in the status, because the operator may suggest the request before the status records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
-pub(crate) fn current_request_status(observed: &Observed) -> Option<&RestoreStatus> {
+pub(crate) fn current_restore_request_status(observed: &Observed) -> Option<&RestoreStatus> {
     let request = observed.restore_request.as_ref()?;
     observed.status.restore.as_ref().filter(|it| it.request.as_ref() == Some(&request.value))
 }
@@ -37,7 +37,7 @@ pub(crate) fn rejection_message(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<String> {
-    let recorded = current_request_status(observed);
+    let recorded = current_restore_request_status(observed);
     if let Some(rejected) = recorded.filter(|it| it.phase == RestorePhase::Rejected) {
         return Some(rejected.message.clone().unwrap_or_default());
     }
@@ -48,19 +48,19 @@ pub(crate) fn rejection_message(
     {
         return Some(message);
     }
-    if has_restore_started(&desired.identity, observed) {
+    if has_member_0_been_restored(&desired.identity, observed) {
         return None;
     }
     // An unavailable cluster accepts no writes, so waiting loses nothing, and the request may be the only way to
     // recover.
-    let runs = observed.replicas() > 0;
+    let runs = observed.stateful_set_replicas() > 0;
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
-        Some(outage) if serves || has_served_since(observed, outage) => {
+        Some(outage) if serves || has_outage_ended(observed, outage) => {
             "the request refers to an outage that is over".to_owned()
         }
         _ if serves => {
-            future_target_reason(observed, now).or_else(|| expiry_reason(recorded?, now))?
+            reject_if_target_in_future(observed, now).or_else(|| expiry_reason(recorded?, now))?
         }
         _ => return None,
     };
@@ -74,7 +74,7 @@ pub(crate) fn rejection_message(
 /// without `status.restore`, and works only until another problem replaces that condition.
 fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
     let mut rejections =
-        observed.status.conditions.iter().filter(|it| it.reason == RESTORE_REJECTED);
+        observed.status.conditions.iter().filter(|it| it.reason == REASON_RESTORE_REJECTED);
     rejections.find(|it| it.message.contains(&format!(" {value} "))).map(|it| it.message.clone())
 }
 
@@ -85,11 +85,11 @@ pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
         .map(|it| it.last_transition_time.0)
 }
 
-fn has_served_since(observed: &Observed, outage: Timestamp) -> bool {
+fn has_outage_ended(observed: &Observed, outage: Timestamp) -> bool {
     outage_start(observed).is_none_or(|start| start.duration_since(outage) > OUTAGE_START_TOLERANCE)
 }
 
-fn future_target_reason(observed: &Observed, now: Timestamp) -> Option<String> {
+fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
     match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
         RestoreTarget::Time(time) => (time > now)
             .then(|| format!("target time {time} was in the future; check its time zone")),

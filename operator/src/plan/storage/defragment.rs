@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::{
     api::{Defragmentation, version::EtcdVersion},
-    etcd::{Member, MemberReport},
+    etcd::{Member, MemberStatusResponse},
     k8s::quantity,
     observe::Observed,
     plan::{
@@ -22,12 +22,12 @@ use crate::{
 
 /// The minimum free space in a database that justifies defragmentation. etcd reuses free pages, so small gains do not
 /// pay off.
-const MIN_FREE_BYTES: i64 = 100 << 20;
-const MIN_FREE_PERCENT: i64 = 45;
+const MIN_RECLAIMABLE_BYTES: i64 = 100 << 20;
+const MIN_RECLAIMABLE_PERCENT: i64 = 45;
 /// A database that has reached this percentage of its quota is defragmented even for a smaller gain, because etcd
 /// counts free pages against the quota.
 const NEAR_QUOTA_PERCENT: i64 = 80;
-const MIN_FREE_PERCENT_NEAR_QUOTA: i64 = 10;
+const NEAR_QUOTA_RECLAIMABLE_PERCENT: i64 = 10;
 /// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
 const DISARM_QUOTA_PERCENT: i64 = 95;
 
@@ -39,8 +39,8 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
         return RuleOutcome::Settled;
     }
     let mut pods = observed.pods.values();
-    let restarts_wait =
-        observed.release_waits.is_some() || maintenance::is_window_closed(desired, observed, now);
+    let restarts_wait = observed.release_waits.is_some()
+        || maintenance::must_defer_maintenance(desired, observed, now);
     if !restarts_wait && pods.any(|pod| template::is_outdated(desired, pod)) {
         // The pending rollout may change the quota.
         return RuleOutcome::Settled;
@@ -54,7 +54,7 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
     let Some((ordinal, member)) = next_member_to_defragment(cluster) else {
         return RuleOutcome::Settled;
     };
-    let what = || format!("defragmentation of {}", desired.identity.member(ordinal));
+    let what = || format!("defragmentation of {}", desired.identity.member_name(ordinal));
     if !is_defragmentation_urgent(cluster, member)
         && let Some(waiting) = maintenance::wait_for_window(desired, observed, now, what())
     {
@@ -70,7 +70,7 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
     };
     let why = rollout::disruption_blocker(cluster).or_else(|| busy().map(str::to_owned));
     if let Some(why) = why {
-        let member = desired.identity.member(ordinal);
+        let member = desired.identity.member_name(ordinal);
         return RuleOutcome::Wait(Waiting::Defragmentation { member, why });
     }
     let leads = observed.leader() == Some(member.id);
@@ -80,8 +80,8 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
 
 /// Whether etcd rejects writes for lack of space, or soon will. Defragmentation then ignores the maintenance window.
 fn is_defragmentation_urgent(cluster: &Cluster<'_>, member: &Member) -> bool {
-    let report = cluster.observed.report_of(member.id);
-    let quota = cluster.desired.options.quota_bytes();
+    let report = cluster.observed.report_by_id(member.id);
+    let quota = cluster.desired.options.effective_quota_bytes();
     has_nospace_alarm(cluster.observed)
         || report.is_some_and(|report| is_near_quota(report.db_size, quota))
 }
@@ -91,14 +91,14 @@ fn is_near_quota(size: i64, quota: i64) -> bool {
 }
 
 fn has_nospace_alarm(observed: &Observed) -> bool {
-    observed.reports.values().flatten().any(MemberReport::has_space_alarm)
+    observed.reports.values().flatten().any(MemberStatusResponse::has_nospace_alarm)
 }
 
 /// Returns the next member worth defragmenting: highest ordinal first, as in a rollout, and the leader last.
 fn next_member_to_defragment<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
     let leader = cluster.observed.leader();
     let pays = |(ordinal, member): &(u32, &Member)| {
-        let report = cluster.observed.report_of(member.id);
+        let report = cluster.observed.report_by_id(member.id);
         report.is_some_and(|report| should_defragment(cluster, *ordinal, report))
     };
     cluster
@@ -107,18 +107,18 @@ fn next_member_to_defragment<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Memb
         .max_by_key(|(ordinal, member)| (Some(member.id) != leader, *ordinal))
 }
 
-fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberReport) -> bool {
+fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberStatusResponse) -> bool {
     let observed = cluster.observed;
     let database = observed.databases.get(&ordinal);
     let Some(in_use) = database.map(|it| it.in_use).filter(|it| *it > 0) else { return false };
-    let (size, quota) = (report.db_size, cluster.desired.options.quota_bytes());
+    let (size, quota) = (report.db_size, cluster.desired.options.effective_quota_bytes());
     let (free, share) = (size - in_use, |percent: i64| size / 100 * percent);
     let is_near = is_near_quota(size, quota);
-    let is_worth_it = free >= MIN_FREE_BYTES && free >= share(MIN_FREE_PERCENT)
-        || is_near && free >= share(MIN_FREE_PERCENT_NEAR_QUOTA);
+    let is_worth_it = free >= MIN_RECLAIMABLE_BYTES && free >= share(MIN_RECLAIMABLE_PERCENT)
+        || is_near && free >= share(NEAR_QUOTA_RECLAIMABLE_PERCENT);
     let version = report.version.parse::<EtcdVersion>();
     is_worth_it
-        && version.is_ok_and(EtcdVersion::defragments_safely)
+        && version.is_ok_and(EtcdVersion::is_defragmentation_safe)
         && in_use <= max_defragmentable_bytes(cluster.desired)
         && has_room_to_defragment(observed, ordinal, (size, in_use))
 }
@@ -129,18 +129,18 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
     let bytes = size + in_use + earlier;
-    let capacity = claim.and_then(|claim| quantity::to_units(claim.capacity.as_ref()?));
+    let capacity = claim.and_then(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));
     capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
 }
 
 /// Returns the member ID in a `NOSPACE` alarm that is still raised although every database fits the quota. Returns
 /// `None` while a member is unreachable, because its database may be full.
 fn stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
-    let (observed, quota) = (cluster.observed, cluster.desired.options.quota_bytes());
+    let (observed, quota) = (cluster.observed, cluster.desired.options.effective_quota_bytes());
     let mut reports = observed.reports.values().flatten();
     let id = reports.find_map(|report| report.members_with_space_alarm().next())?;
     let fits = |member: &Member| {
-        let report = observed.report_of(member.id);
+        let report = observed.report_by_id(member.id);
         report.is_some_and(|report| report.db_size < quota / 100 * DISARM_QUOTA_PERCENT)
     };
     cluster.members.values().all(|it| fits(it)).then_some(id)

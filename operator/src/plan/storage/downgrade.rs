@@ -56,7 +56,7 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
         change: Some(change),
         done: 0,
         total: cluster.members.len(),
-        next: desired.identity.member(cluster.highest_ordinal().unwrap_or_default()),
+        next: desired.identity.member_name(cluster.highest_ordinal().unwrap_or_default()),
         asked: false,
         why,
     })
@@ -73,7 +73,7 @@ pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> b
     });
     let members = observed.membership.members();
     let all_answer =
-        members.is_some_and(|all| all.iter().all(|it| observed.report_of(it.id).is_some()));
+        members.is_some_and(|all| all.iter().all(|it| observed.report_by_id(it.id).is_some()));
     // The databases of external members are not prepared, and a new member of the earlier release could not join them.
     let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
     (has_started || all_answer && !has_external)

@@ -44,7 +44,7 @@ pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> b
 
 /// Reports a spec that changes the StorageClass or shrinks the volumes. The API server accepts such a spec: see
 /// [`crate::api`].
-pub(in crate::plan) fn check_storage_change(
+pub(in crate::plan) fn reject_unsupported_storage_edit(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Waiting> {
@@ -63,7 +63,7 @@ pub(in crate::plan) fn check_storage_change(
     let sizes = observed.claims.values().filter_map(|claim| {
         let (has, asked) = (claim.capacity.as_ref(), claim.requested.as_ref());
         let both = has.zip(asked);
-        let lasting = both.map(|(has, asked)| quantity::smaller(has, asked));
+        let lasting = both.map(|(has, asked)| quantity::min_quantity(has, asked));
         lasting.or(asked).or(has)
     });
     let has = largest_quantity(sizes);
@@ -83,5 +83,5 @@ pub(crate) fn largest_volume_size(observed: &Observed) -> Option<Quantity> {
 }
 
 fn largest_quantity<'a>(sizes: impl Iterator<Item = &'a Quantity>) -> Option<&'a Quantity> {
-    sizes.reduce(quantity::larger)
+    sizes.reduce(quantity::max_quantity)
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Returns the `--recipient` arguments with the public keys that an agent encrypts backups to.
-pub(crate) fn recipient_args(options: &BackupOptions) -> Vec<String> {
+pub(crate) fn encryption_recipient_args(options: &BackupOptions) -> Vec<String> {
     let keys = options.encryption.iter().flat_map(|it| &it.recipients);
     keys.flat_map(|key| ["--recipient".to_owned(), key.clone()]).collect()
 }

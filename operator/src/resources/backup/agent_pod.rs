@@ -20,14 +20,15 @@ use super::{
 use crate::{
     agent::protocol::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
     api::{
-        EtcdBackup, PodTemplate, STORE_CA_FILE, STORE_CA_KEY, Store, restore_target::TARGET_PREFIX,
+        EtcdBackup, PodTemplate, STORE_CA_FILE_ENV_VAR, STORE_CA_KEY, Store,
+        restore_target::RESTORE_TARGET_PREFIX,
     },
     cluster::{
         desired::{Desired, RestoreSource},
         identity::{ClusterIdentity, DATA_MOUNT, data_dir},
     },
     resources::{
-        VELERO_EXCLUDE_LABEL, member_object_metadata,
+        VELERO_EXCLUDE_LABEL, metadata_excluded_from_velero,
         pod::{
             insert_optional_fields, push_to_array, restricted_security_context, scheduling_fields,
             security_context, select_linux_nodes,
@@ -67,7 +68,7 @@ const FAILED_NODE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
 
-const STORE_CA_MOUNT: &str = "/store";
+const STORE_CA_MOUNT_PATH: &str = "/store";
 
 pub use super::agent_template::{AGENT_CONTAINER, with_snapshot_storage};
 pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
@@ -113,11 +114,11 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
         "agent",
         "backup",
         "--member",
-        &cluster.member_host(from.member),
+        &cluster.member_dns_name(from.member),
         "--store",
         &json!(from.store).to_string(),
         "--cluster",
-        &cluster.full_name(),
+        &cluster.namespace_name_and_uid(),
         "--name",
         name,
         "--time",
@@ -136,7 +137,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
         "metadata": {
             "name": backup_pod_name(name, attempt),
             "namespace": cluster.namespace,
-            "labels": template::labels_alongside_members(
+            "labels": template::labels_for_pod_beside_members(
                 from.template,
                 agent_labels(
                     "etcd-backup",
@@ -179,9 +180,9 @@ pub fn restore_pod(
     now: Timestamp,
 ) -> Value {
     let identity = &desired.identity;
-    let (_, member) = identity.restored_ids(&from.backup, from.replaces.as_ref());
+    let (_, member) = identity.restored_cluster_and_member_id(&from.backup, from.replaces.as_ref());
     let dir = data_dir(member);
-    let arguments = fetch_arguments(desired, from, &dir, now);
+    let arguments = agent_fetch_arguments(desired, from, &dir, now);
     let data = json!({"name": "data", "mountPath": DATA_MOUNT});
     let resources = with_snapshot_storage(&desired.resources, from.size);
     let of_agent = template::agent_resources(&resources);
@@ -194,13 +195,13 @@ pub fn restore_pod(
         "name": RESTORE_CONTAINER,
         "image": desired.image,
         "command": [ETCDUTL_PATH],
-        "args": restore_arguments(identity, from, &dir),
+        "args": etcdutl_restore_arguments(identity, from, &dir),
         "resources": resources,
         "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [{"name": "staging", "mountPath": STAGING_DIR}, data],
     });
-    let mut metadata = member_object_metadata(desired, &restore_pod_name(identity));
+    let mut metadata = metadata_excluded_from_velero(desired, &restore_pod_name(identity));
     let user = &desired.pod_template;
     let labels = template::merged_labels(user, agent_labels("etcd-restore", &identity.name, []));
     for (key, value) in template::inherited_annotations(user) {
@@ -298,7 +299,7 @@ pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     pod
 }
 
-fn fetch_arguments(
+fn agent_fetch_arguments(
     desired: &Desired,
     from: &RestoreSource,
     dir: &str,
@@ -313,7 +314,7 @@ fn fetch_arguments(
         "--version",
         &desired.version.to_string(),
         "--quota",
-        &desired.options.quota_bytes().to_string(),
+        &desired.options.effective_quota_bytes().to_string(),
         "--data-dir",
         &folder.unwrap_or_default(),
     ]);
@@ -321,7 +322,7 @@ fn fetch_arguments(
         to_strings(["--file", &from.backup, "--served-at", &ETCD_SIDECAR_PORT.to_string()])
     } else if from.is_file {
         to_strings(["--file", &from.backup])
-    } else if from.backup.starts_with(TARGET_PREFIX) {
+    } else if from.backup.starts_with(RESTORE_TARGET_PREFIX) {
         // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
         to_strings(["--cluster", &from.cluster, "--from", LATEST_BACKUP, "--named", &from.backup])
     } else {
@@ -353,12 +354,12 @@ fn fetch_arguments(
     arguments
 }
 
-fn restore_arguments(
+fn etcdutl_restore_arguments(
     identity: &ClusterIdentity,
     from: &RestoreSource,
     data_dir: &str,
 ) -> Vec<String> {
-    let (name, url) = (identity.member(0), identity.peer_url(0));
+    let (name, url) = (identity.member_name(0), identity.peer_url(0));
     let snapshot = format!("{STAGING_DIR}/{SNAPSHOT_FILE}");
     to_strings([
         "snapshot",
@@ -371,7 +372,7 @@ fn restore_arguments(
         "--initial-cluster",
         &format!("{name}={url}"),
         "--initial-cluster-token",
-        &identity.restored_token(&from.backup, from.replaces.as_ref()),
+        &identity.restore_cluster_token(&from.backup, from.replaces.as_ref()),
         "--initial-advertise-peer-urls",
         &url,
     ])
@@ -404,7 +405,7 @@ pub(super) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "securityContext": security_context(members),
-        "readinessGates": template::never_ready_gates(),
+        "readinessGates": template::never_passing_readiness_gates(),
         "volumes": [{"name": "staging", "emptyDir": {}}],
     });
     if let Some(volume) = &store.volume {
@@ -442,7 +443,7 @@ pub(super) fn agent_container(
         push_to_array(&mut mounts, json!({"name": "backups", "mountPath": STORE_MOUNT}));
     }
     if store.credentials().is_some() {
-        let mount = json!({"name": "store", "mountPath": STORE_CA_MOUNT, "readOnly": true});
+        let mount = json!({"name": "store", "mountPath": STORE_CA_MOUNT_PATH, "readOnly": true});
         push_to_array(&mut mounts, mount);
     }
     json!({
@@ -473,12 +474,12 @@ pub(super) fn literal_env_vars(
 
 fn credential_env_vars(store: &Store) -> Vec<Value> {
     let (secret, keys) = store.credentials().unwrap_or_default();
-    let variable = |it: &crate::api::Credential| {
+    let variable = |it: &crate::api::SecretKeyMapping| {
         let source = json!({"name": secret, "key": it.key, "optional": it.optional});
         json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
     };
-    let ca_file = format!("{STORE_CA_MOUNT}/{STORE_CA_KEY}");
-    let ca_file = json!({"name": STORE_CA_FILE, "value": ca_file});
+    let ca_file = format!("{STORE_CA_MOUNT_PATH}/{STORE_CA_KEY}");
+    let ca_file = json!({"name": STORE_CA_FILE_ENV_VAR, "value": ca_file});
     let ca_file = (!keys.is_empty()).then_some(ca_file);
     keys.iter().map(variable).chain(ca_file).collect()
 }

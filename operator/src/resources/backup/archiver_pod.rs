@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{
-    agent_keys::recipient_args,
+    agent_keys::encryption_recipient_args,
     agent_pod::{
         CLUSTER_LABEL, agent_container, agent_labels, base_pod_spec, literal_env_vars, to_strings,
     },
@@ -24,12 +24,12 @@ use crate::{
 };
 
 /// The annotation with the hash of the rendered pod, used to detect an outdated archiver.
-pub(crate) const POD_HASH_ANNOTATION: &str = "etcd.etcd.io/made-from";
+pub(crate) const ARCHIVER_POD_HASH_ANNOTATION: &str = "etcd.etcd.io/made-from";
 /// The annotation that lets the cluster autoscaler evict the pod. The operator recreates it within seconds.
 const SAFE_TO_EVICT_ANNOTATION: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
 pub(crate) const ARCHIVER_HTTP_PORT: u16 = 8080;
 /// The CPU and memory requests of the log archiver container. Its resource limits are copied from the etcd members.
-const ARCHIVER_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
+const ARCHIVER_RESOURCE_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 pub struct ArchiverPodInputs<'a> {
     /// The operator's image, which contains the log archiver.
@@ -50,7 +50,7 @@ pub fn archiver_pod_name(identity: &ClusterIdentity) -> String {
 }
 
 /// Returns the name prefix of the full backups that the log archiver requests.
-pub(crate) fn log_backup_prefix(cluster: &str) -> String {
+pub(crate) fn archiver_backup_name_prefix(cluster: &str) -> String {
     format!("{cluster}-log-")
 }
 
@@ -60,7 +60,8 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     let (identity, store) = (&desired.identity, &from.options.store);
     let arguments = archiver_arguments(identity, from, from.options.continuous.as_ref()?);
     let limits = desired.resources.limits.clone().unwrap_or_default();
-    let resources = json!({"requests": BTreeMap::from(ARCHIVER_REQUESTS), "limits": limits});
+    let resources =
+        json!({"requests": BTreeMap::from(ARCHIVER_RESOURCE_REQUESTS), "limits": limits});
     let mut container = agent_container(from.image, &arguments, store, resources);
     let tls = from.over_tls.then(|| tls::agent_env_vars(&identity.tls_secret_name()));
     for variable in tls.into_iter().flatten().chain(literal_env_vars(from.variables)) {
@@ -76,7 +77,7 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     remove_staging_volume_entry(&mut container["volumeMounts"]);
     remove_staging_volume_entry(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
-    let labels = choose_labels(desired, &mut spec);
+    let labels = choose_labels_and_readiness(desired, &mut spec);
     let annotations = template::inherited_annotations(&desired.pod_template);
     let annotations = annotations.map(|(key, value)| (key.as_str(), value.as_str()));
     let annotations: BTreeMap<_, _> =
@@ -98,20 +99,20 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     }
     let mut pod = with_workload_identity(pod, store);
     let hash = hex::encode(&Sha256::digest(pod.to_string())[..8]);
-    pod["metadata"]["annotations"][POD_HASH_ANNOTATION] = json!(hash);
+    pod["metadata"]["annotations"][ARCHIVER_POD_HASH_ANNOTATION] = json!(hash);
     Some(pod)
 }
 
 /// Returns the log archiver pod's labels, and removes the readiness gate from `spec` if no member Service can select
 /// them. The gate only serves to keep the pod out of those Services, and it triggers the `KubePodNotReady` alert.
-fn choose_labels(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
+fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
     let apart = template::labels_for_ready_pod(pod, own.clone(), &member);
     if let Some(fields) = spec.as_object_mut().filter(|_| apart.is_some()) {
         fields.remove("readinessGates");
     }
-    apart.unwrap_or_else(|| template::labels_alongside_members(pod, own, &member))
+    apart.unwrap_or_else(|| template::labels_for_pod_beside_members(pod, own, &member))
 }
 
 fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
@@ -122,7 +123,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
 /// readiness gate that keeps the pod out of Services. Returns `None` if `pod` already has all the labels.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
-    let labels = template::labels_alongside_members(&desired.pod_template, own, &identity.labels());
+    let labels =
+        template::labels_for_pod_beside_members(&desired.pod_template, own, &identity.labels());
     labels.keys().find(|key| pod["metadata"]["labels"][key].is_null())?;
     let mut pod = pod.clone();
     for (key, value) in labels {
@@ -130,7 +132,7 @@ pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> 
             pod["metadata"]["labels"][key] = json!(value);
         }
     }
-    pod["spec"]["readinessGates"] = template::never_ready_gates();
+    pod["spec"]["readinessGates"] = template::never_passing_readiness_gates();
     Some(pod)
 }
 
@@ -141,7 +143,7 @@ fn remove_staging_volume_entry(named: &mut Value) {
 }
 
 pub(crate) fn pod_hash(pod: &Value) -> Option<String> {
-    pod["metadata"]["annotations"][POD_HASH_ANNOTATION].as_str().map(str::to_owned)
+    pod["metadata"]["annotations"][ARCHIVER_POD_HASH_ANNOTATION].as_str().map(str::to_owned)
 }
 
 fn archiver_arguments(
@@ -158,7 +160,7 @@ fn archiver_arguments(
         "--store",
         &json!(from.options.store).to_string(),
         "--cluster",
-        &identity.full_name(),
+        &identity.namespace_name_and_uid(),
         "--recoveries",
         &from.recoveries.to_string(),
         "--http-address",
@@ -167,7 +169,7 @@ fn archiver_arguments(
     let times = [("--interval", how.interval_seconds()), ("--log-hours", how.retention_hours())];
     let times = times.into_iter().filter_map(|(flag, time)| Some((flag, time?)));
     arguments.extend(times.flat_map(|(flag, time)| [flag.to_owned(), time.to_string()]));
-    arguments.extend(recipient_args(from.options));
+    arguments.extend(encryption_recipient_args(from.options));
     arguments
 }
 
@@ -178,7 +180,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        agent::Agent,
+        agent::AgentCommand,
         api::{EtcdCluster, restore_target::RestoreTarget},
         cluster::desired::RestoreSource,
         resources::backup::agent_pod::restore_pod,
@@ -189,7 +191,7 @@ mod tests {
     #[derive(Parser)]
     struct CommandLine {
         #[command(subcommand)]
-        agent: Agent,
+        agent: AgentCommand,
     }
 
     fn cluster_with_continuous_backup(continuous: Value) -> (Desired, BackupOptions) {
@@ -215,7 +217,7 @@ mod tests {
         archiver_pod(&desired, &source)
     }
 
-    fn parse_agent_command(pod: &Pod, initial: bool) -> Agent {
+    fn parse_agent_command(pod: &Pod, initial: bool) -> AgentCommand {
         let spec = pod.spec.as_ref().expect("a spec");
         let inits = spec.init_containers.iter().flatten();
         let mut containers = inits.filter(|_| initial).chain(&spec.containers);
@@ -230,7 +232,7 @@ mod tests {
         let rendered = render_archiver_pod(json!({"interval": "2s", "keep": "3d"}), 1)
             .expect("an archiver pod");
         let read: Pod = serde_json::from_value(rendered.clone()).expect("a pod");
-        let Agent::Follow(job) = parse_agent_command(&read, false) else {
+        let AgentCommand::Follow(job) = parse_agent_command(&read, false) else {
             panic!("unexpected subcommand")
         };
         assert_eq!(job.member, "demo-client.shop.svc.cluster.local");
@@ -265,7 +267,7 @@ mod tests {
         let now = "2026-12-20T06:00:00Z".parse().expect("a time");
         let pod = restore_pod(&desired, "operator", &BTreeMap::new(), &source, now);
         let pod = serde_json::from_value(pod).expect("a pod");
-        let Agent::Fetch(job) = parse_agent_command(&pod, true) else {
+        let AgentCommand::Fetch(job) = parse_agent_command(&pod, true) else {
             panic!("unexpected subcommand")
         };
         assert_eq!((job.from.as_str(), job.by_name), ("latest", false));

@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::agent_template::AGENT_CONTAINER;
 use crate::{
-    api::{STORE_TOKEN_FILE, Store, google_audiences},
+    api::{STORE_TOKEN_FILE_ENV_VAR, Store, google_audiences},
     resources::pod::push_to_array,
 };
 
 /// The mount path of the projected ServiceAccount token for Google Cloud.
-const TOKEN_MOUNT: &str = "/identity";
+const GCP_TOKEN_MOUNT_PATH: &str = "/identity";
 const TOKEN_FILE_NAME: &str = "token";
 
 /// The label that a pod needs for the Azure Workload ID webhook to process it.
@@ -33,9 +33,10 @@ pub(super) fn with_workload_identity(mut pod: Value, store: &Store) -> Value {
         let sources = json!([{"serviceAccountToken": token}]);
         let volume = json!({"name": "identity", "projected": {"sources": sources}});
         push_to_array(&mut pod["spec"]["volumes"], volume);
-        let path = format!("{TOKEN_MOUNT}/{TOKEN_FILE_NAME}");
-        let variable = json!({"name": STORE_TOKEN_FILE, "value": path});
-        let mount = json!({"name": "identity", "mountPath": TOKEN_MOUNT, "readOnly": true});
+        let path = format!("{GCP_TOKEN_MOUNT_PATH}/{TOKEN_FILE_NAME}");
+        let variable = json!({"name": STORE_TOKEN_FILE_ENV_VAR, "value": path});
+        let mount =
+            json!({"name": "identity", "mountPath": GCP_TOKEN_MOUNT_PATH, "readOnly": true});
         for field in ["initContainers", "containers"] {
             let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
             for container in containers.filter(|it| it["name"] == AGENT_CONTAINER) {

@@ -66,7 +66,7 @@ impl DesiredCertificates<'_> {
     }
 
     /// Returns the CAs that clients must trust to verify the server certificate.
-    pub(super) fn server_cas(&self) -> Vec<String> {
+    pub(super) fn cas_for_verifying_server(&self) -> Vec<String> {
         match self.own {
             Some(own) => own.authorities.clone(),
             None => ca_certificates(&self.signers.clients),
@@ -74,7 +74,7 @@ impl DesiredCertificates<'_> {
     }
 
     /// Returns the CAs that members must trust to verify client certificates.
-    pub(super) fn client_cas(&self, policy: ExternalCaPolicy) -> Vec<String> {
+    pub(super) fn cas_for_verifying_clients(&self, policy: ExternalCaPolicy) -> Vec<String> {
         let own = self.own.iter().filter(|_| policy == ExternalCaPolicy::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
         let mut all = ca_certificates(&self.signers.clients);

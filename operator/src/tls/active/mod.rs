@@ -48,7 +48,7 @@ impl ActiveCertificates {
 
     /// Whether clients or peers trust a CA in `self` that they no longer trust in `next`.
     #[must_use]
-    pub fn loses_ca_in(&self, next: &Self) -> bool {
+    pub fn is_ca_removed_in(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));
         fewer(&self.authorities, &next.authorities)
             || fewer(&self.peers_accepted, &next.peers_accepted)

@@ -15,7 +15,7 @@ use crate::tls::{
 
 /// How long the operator waits between publishing a new CA and using certificates signed by that CA. The wait lets
 /// clients receive the CA: the kubelet takes a minute or two to refresh a mounted Secret.
-pub(super) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
+pub(super) const CA_BUNDLE_PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 /// Common name of the operator's certificate. With auth enabled, etcd uses it as the user name, and `root` has full
 /// access.
@@ -26,23 +26,23 @@ const PEER_COMMON_NAME: &str = "peer";
 
 impl ActiveCertificates {
     /// Issues the initial certificates of a new cluster.
-    pub fn initial(desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        Self::initial_with_policy(desired, ExternalCaPolicy::Accepted)
+    pub fn issue_initial(desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
+        Self::issue_initial_with_policy(desired, ExternalCaPolicy::Accepted)
     }
 
-    /// Like [`Self::initial`], with a choice of whether members accept client certificates from an external CA.
-    pub fn initial_with_policy(
+    /// Like [`Self::issue_initial`], with a choice of whether members accept client certificates from an external CA.
+    pub fn issue_initial_with_policy(
         desired: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
     ) -> Result<Self, TlsError> {
         Ok(Self {
             server: desired.server_certificate()?,
-            authorities: desired.server_cas(),
+            authorities: desired.cas_for_verifying_server(),
             changed: desired.now,
             operator: desired.issue_client_certificate(OPERATOR_COMMON_NAME)?,
             user: desired.issue_client_certificate(CLIENT_COMMON_NAME)?,
             gateway: Some(desired.issue_anonymous_certificate()?),
-            accepted: desired.client_cas(policy),
+            accepted: desired.cas_for_verifying_clients(policy),
             peer: desired
                 .issue_peer_certificate(&CertificateSubject::Server(desired.peer_names))?,
             peer_client: desired
@@ -52,20 +52,20 @@ impl ActiveCertificates {
     }
 
     /// Returns the certificates after the next rotation step, or an unchanged copy if they are up to date.
-    pub fn next_step(&self, desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
-        self.next_step_with_policy(desired, ExternalCaPolicy::Accepted)
+    pub fn next_rotation_step(&self, desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
+        self.next_rotation_step_with_policy(desired, ExternalCaPolicy::Accepted)
     }
 
-    /// Like [`Self::next_step`], with a choice of whether members accept client certificates from an external CA.
-    pub fn next_step_with_policy(
+    /// Like [`Self::next_rotation_step`], with a choice of whether members accept client certificates from an external CA.
+    pub fn next_rotation_step_with_policy(
         &self,
         desired: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
     ) -> Result<Self, TlsError> {
-        let next = self.with_new_certificates(desired)?;
+        let next = self.with_renewed_leaf_certificates(desired)?;
         // Members and clients keep presenting their old certificates for a while.
         let is_settled =
-            next == *self && self.has_change_propagated(desired) && desired.members_show;
+            next == *self && self.has_propagation_delay_elapsed(desired) && desired.members_show;
         let merge =
             |earlier: &[String], all: Vec<String>, presented: &[&CertKeyPair], is_kept: bool| {
                 let signs = |it: &String| {
@@ -79,12 +79,14 @@ impl ActiveCertificates {
             };
         let ClusterCas { clients, peers } = desired.signers;
         let server = [&next.server];
-        let authorities = merge(&self.authorities, desired.server_cas(), &server, false);
+        let authorities =
+            merge(&self.authorities, desired.cas_for_verifying_server(), &server, false);
         // Clients may keep the certificate that they loaded at startup for a long time. Both CA bundles change together
         // because each change restarts the members.
         let presented = [&next.operator, &next.user];
         let is_kept = clients.was_recently_rotated(desired.now)?;
-        let accepted = merge(&self.accepted, desired.client_cas(policy), &presented, is_kept);
+        let accepted =
+            merge(&self.accepted, desired.cas_for_verifying_clients(policy), &presented, is_kept);
         let presented = [&next.peer, &next.peer_client];
         let is_kept = peers.was_recently_rotated(desired.now)?;
         let peers_accepted =
@@ -96,7 +98,7 @@ impl ActiveCertificates {
 
     /// Returns the earliest expiry time among the server certificate and any client or peer certificates that are due
     /// for renewal. Renewal of those can be delayed, because members must first restart to trust a new CA.
-    pub(crate) fn first_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
+    pub(crate) fn earliest_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
             let end = expiry_time(&pair.certificate)?;
@@ -107,7 +109,10 @@ impl ActiveCertificates {
         Ok(first)
     }
 
-    fn with_new_certificates(&self, desired: &DesiredCertificates<'_>) -> Result<Self, TlsError> {
+    fn with_renewed_leaf_certificates(
+        &self,
+        desired: &DesiredCertificates<'_>,
+    ) -> Result<Self, TlsError> {
         let ClusterCas { clients, peers } = desired.signers;
         let must_change = |pair: &CertKeyPair, signers: &RotatingCa, accepted: &[String]| {
             let signer = &signers.current;
@@ -142,7 +147,7 @@ impl ActiveCertificates {
             ..self.clone()
         };
         let gateway =
-            next.anonymous_certificate(self.gateway.clone(), desired.signers, desired.now)?;
+            next.cert_without_common_name(self.gateway.clone(), desired.signers, desired.now)?;
         Ok(Self {
             // Members cannot start without a gateway certificate.
             gateway: Some(gateway.map_or_else(|| desired.issue_anonymous_certificate(), Ok)?),
@@ -150,8 +155,8 @@ impl ActiveCertificates {
         })
     }
 
-    fn has_change_propagated(&self, desired: &DesiredCertificates<'_>) -> bool {
-        desired.now.duration_since(self.changed) >= PROPAGATION_DELAY
+    fn has_propagation_delay_elapsed(&self, desired: &DesiredCertificates<'_>) -> bool {
+        desired.now.duration_since(self.changed) >= CA_BUNDLE_PROPAGATION_DELAY
     }
 
     fn is_server_cert_current(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
@@ -166,9 +171,9 @@ impl ActiveCertificates {
 
     /// Whether the server certificate can be replaced now: clients trust the new one's CA, or the old one has expired.
     fn can_replace_server_cert(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
-        let signers = desired.server_cas();
+        let signers = desired.cas_for_verifying_server();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));
         let has_expired = expiry_time(&self.server.certificate)? <= desired.now;
-        Ok(are_trusted && self.has_change_propagated(desired) || has_expired)
+        Ok(are_trusted && self.has_propagation_delay_elapsed(desired) || has_expired)
     }
 }

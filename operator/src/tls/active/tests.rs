@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 
-use super::{rotation::PROPAGATION_DELAY, *};
+use super::{rotation::CA_BUNDLE_PROPAGATION_DELAY, *};
 use crate::tls::{
     RotatingCa,
     authority::CertificateSubject,
@@ -42,7 +42,8 @@ fn step(
     members_know: bool,
     now: Timestamp,
 ) -> ActiveCertificates {
-    from.next_step(&desired_certificates(cas, &server_names(), members_know, now)).expect("a step")
+    from.next_rotation_step(&desired_certificates(cas, &server_names(), members_know, now))
+        .expect("a step")
 }
 
 fn trusts(list: &[String], pair: &CertKeyPair) -> bool {
@@ -64,11 +65,12 @@ fn rotate_until_stable(
     let mut members_know = true;
     for _ in 0..20 {
         let desired = desired_certificates(signers, &names, members_know, now);
-        let after = before.next_step(&DesiredCertificates { own, ..desired }).expect("a step");
+        let after =
+            before.next_rotation_step(&DesiredCertificates { own, ..desired }).expect("a step");
         assert_all_trust_each_other(&before, &after);
         // Members restart after the step.
         members_know = after.accepted == before.accepted;
-        now += PROPAGATION_DELAY;
+        now += CA_BUNDLE_PROPAGATION_DELAY;
         if after == before && members_know {
             return after;
         }
@@ -91,9 +93,13 @@ fn assert_all_trust_each_other(before: &ActiveCertificates, after: &ActiveCertif
 
 fn new_cluster_certificates() -> (ClusterCas, ActiveCertificates) {
     let signers = ClusterCas::new("demo", day(0)).expect("authorities");
-    let first =
-        ActiveCertificates::initial(&desired_certificates(&signers, &server_names(), true, day(0)))
-            .expect("certificates");
+    let first = ActiveCertificates::issue_initial(&desired_certificates(
+        &signers,
+        &server_names(),
+        true,
+        day(0),
+    ))
+    .expect("certificates");
     (signers, first)
 }
 
@@ -152,7 +158,7 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
         ExternalCertificate { server, authorities: vec![foreign.current.certificate.clone()] }
     };
     let own = made(&server_names(), day(0));
-    own.check(&server_names(), day(1)).expect("sound");
+    own.validate_for_names(&server_names(), day(1)).expect("sound");
     let last = rotate_until_stable(day(1), &first, &signers, Some(&own));
     assert_eq!((&last.server, &last.authorities), (&own.server, &own.authorities));
     assert!(last.accepted.contains(&own.authorities[0]));
@@ -166,10 +172,10 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
         ..desired_certificates(&signers, &asked_for, true, day(1))
     };
     let for_servers =
-        first.next_step_with_policy(&desired, ExternalCaPolicy::Refused).expect("a step");
+        first.next_rotation_step_with_policy(&desired, ExternalCaPolicy::Refused).expect("a step");
     assert_eq!(for_servers.accepted, first.accepted, "the external CA signs for any requester");
     let refused = |own: &ExternalCertificate, now| {
-        own.check(&server_names(), now).expect_err("unsound").to_string()
+        own.validate_for_names(&server_names(), now).expect_err("unsound").to_string()
     };
     let other = made(&["etcd.example.org".to_owned()], day(0));
     let expected = "it is valid for etcd.example.org, but clients connect to demo-client";
@@ -224,7 +230,7 @@ fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
     let mut clients = vec![in_use.clone()];
     for month in 0..30 {
         for round in 0..8 {
-            let now = day(30 * month) + PROPAGATION_DELAY * round;
+            let now = day(30 * month) + CA_BUNDLE_PROPAGATION_DELAY * round;
             let after = signers.rotate_if_due("demo", now).expect("authorities");
             signers = after.unwrap_or(signers);
             let next = step(&in_use, &signers, true, now);
@@ -263,12 +269,12 @@ fn user_supplied_ca_is_not_rotated() {
 #[test]
 fn certificate_for_password_clients_has_no_common_name() {
     let (signers, first) = new_cluster_certificates();
-    let made = first.anonymous_certificate(None, &signers, day(0));
+    let made = first.cert_without_common_name(None, &signers, day(0));
     let made = made.expect("a certificate").expect("a signing CA");
     let (_, pem) = x509_parser::pem::parse_x509_pem(made.certificate.as_bytes()).expect("PEM");
     let certificate = pem.parse_x509().expect("a certificate");
     assert_eq!(certificate.subject().iter_common_name().count(), 0);
-    let again = first.anonymous_certificate(Some(made.clone()), &signers, day(1));
+    let again = first.cert_without_common_name(Some(made.clone()), &signers, day(1));
     assert_eq!(again.expect("a certificate"), Some(made));
 }
 
@@ -283,7 +289,7 @@ fn expired_certificates_are_replaced_immediately() {
 fn the_first_expiry_counts_a_client_certificate_that_was_not_renewed() {
     let (signers, first) = new_cluster_certificates();
     let renewed = step(&first, &signers, true, day(250));
-    assert_eq!(renewed.first_expiry(day(250)).expect("a date"), expiry(&renewed.server));
+    assert_eq!(renewed.earliest_expiry(day(250)).expect("a date"), expiry(&renewed.server));
     let overdue = ActiveCertificates { user: first.user.clone(), ..renewed };
-    assert_eq!(overdue.first_expiry(day(250)).expect("a date"), expiry(&first.user));
+    assert_eq!(overdue.earliest_expiry(day(250)).expect("a date"), expiry(&first.user));
 }

@@ -24,7 +24,7 @@ impl ActiveCertificates {
 
     /// Returns a client certificate without a common name, for clients that log in with a password. Reuses `existing`
     /// unless it needs renewal.
-    pub fn anonymous_certificate(
+    pub fn cert_without_common_name(
         &self,
         existing: Option<CertKeyPair>,
         signers: &ClusterCas,

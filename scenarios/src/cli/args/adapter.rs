@@ -9,7 +9,7 @@ use crate::scenario::{EtcdVersion, parse_version};
 /// Options of `scenarios run` for testing an operator through an adapter.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "For any operator")]
-pub struct AnyOperator {
+pub struct AdapterOptions {
     /// The adapter that describes the operator under test: a file, or a built-in name (`ours`, `etcd-io`, `cozystack`,
     /// `etcd-k8s-operator`). With an adapter, --world defaults to `serve`, and --operator starts the operator.
     #[arg(long, value_name = "FILE|NAME")]
@@ -23,7 +23,7 @@ pub struct AnyOperator {
     pub fair: bool,
 }
 
-impl AnyOperator {
+impl AdapterOptions {
     /// Returns these options as command-line arguments.
     #[must_use]
     pub fn to_args(&self) -> Vec<String> {
@@ -36,7 +36,7 @@ impl AnyOperator {
 
 /// Options of `scenarios adapter`.
 #[derive(Debug, Args)]
-pub struct TryAdapter {
+pub struct TestAdapterArgs {
     /// The adapter to test: a file or a built-in name.
     #[arg(value_name = "FILE|NAME")]
     pub adapter: PathBuf,
@@ -50,7 +50,7 @@ pub struct TryAdapter {
 
 /// Options of `scenarios card`.
 #[derive(Debug, Args)]
-pub struct Card {
+pub struct ScoreCardArgs {
     /// Scenario names or files. Defaults to all built-in scenarios that apply to any etcd operator.
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,

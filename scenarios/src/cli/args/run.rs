@@ -6,14 +6,14 @@ use chaos::mutants::PlantedBug;
 use clap::{Args, builder::ArgPredicate};
 
 use crate::{
-    cli::{AnyOperator, Shard, WorldKind, parse_report_path},
+    cli::{AdapterOptions, Shard, WorldKind, parse_report_path},
     scenario::{EtcdVersion, Span, parse_version},
     worlds::kube::KubeOptions,
 };
 
 /// Options of `scenarios run`.
 #[derive(Clone, Debug, Args)]
-pub struct Run {
+pub struct RunArgs {
     /// The scenarios to run: file paths, built-in names (see `scenarios list --short`) or patterns such as 'tls-*'.
     #[arg(required_unless_present = "all", value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
@@ -81,7 +81,7 @@ pub struct Run {
     #[arg(long, value_name = "TEXT")]
     pub as_of: Option<String>,
     #[command(flatten)]
-    pub any: AnyOperator,
+    pub any: AdapterOptions,
     /// Options for running on a real Kubernetes cluster.
     #[command(flatten)]
     pub kube: KubeOptions,

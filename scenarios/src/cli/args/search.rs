@@ -9,11 +9,11 @@ use crate::{fuzz::Shard, scenario::Span};
 
 /// Options of `scenarios fuzz`.
 #[derive(Clone, Debug, Args)]
-pub struct Fuzz {
+pub struct FuzzArgs {
     // This comes first, because parsing a field removes its option from the matches.
     #[command(flatten)]
     /// Whether to write the result for `scenarios merge`.
-    pub wants_result: WriteShardResult,
+    pub wants_result: ShouldWriteShardResult,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -91,7 +91,7 @@ pub struct Fuzz {
     pub worker: bool,
 }
 
-impl Fuzz {
+impl FuzzArgs {
     /// Returns the number of seeds to run, or `None` if only `--for` limits the campaign.
     #[must_use]
     pub fn seed_count(&self) -> Option<u64> {
@@ -101,9 +101,9 @@ impl Fuzz {
 
 /// Whether `fuzz` writes a result file for `scenarios merge`. Not a flag: true if `--out` or `--shard` was given.
 #[derive(Clone, Copy, Debug)]
-pub struct WriteShardResult(pub bool);
+pub struct ShouldWriteShardResult(pub bool);
 
-impl FromArgMatches for WriteShardResult {
+impl FromArgMatches for ShouldWriteShardResult {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let is_given = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         Ok(Self(is_given("out") || is_given("shard")))
@@ -115,7 +115,7 @@ impl FromArgMatches for WriteShardResult {
     }
 }
 
-impl Args for WriteShardResult {
+impl Args for ShouldWriteShardResult {
     fn augment_args(command: clap::Command) -> clap::Command {
         command
     }
@@ -138,7 +138,7 @@ pub enum GeneratorKind {
 
 /// Options of `scenarios ci`.
 #[derive(Debug, Args)]
-pub struct Ci {
+pub struct CiArgs {
     /// Scenario names or paths. Defaults to all built-in scenarios.
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
@@ -173,7 +173,7 @@ pub struct Ci {
 
 /// Options of `scenarios merge`.
 #[derive(Debug, Args)]
-pub struct Merge {
+pub struct MergeArgs {
     /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
     #[arg(required = true, value_name = "DIR")]
     pub folders: Vec<PathBuf>,
@@ -199,7 +199,7 @@ pub struct Merge {
 
 /// Options of `scenarios shrink`.
 #[derive(Debug, Args)]
-pub struct Shrink {
+pub struct ShrinkArgs {
     /// Name or path of a scenario that fails.
     pub scenario: String,
     /// The seed with which the scenario fails. Defaults to the seed in the file, or 1.
@@ -221,7 +221,7 @@ pub struct Shrink {
 
 /// Options of `scenarios sweep`.
 #[derive(Debug, Args)]
-pub struct Sweep {
+pub struct SweepArgs {
     /// Name or path of a scenario.
     #[arg(default_value = "walk-1-3-5-3-1")]
     pub scenario: String,
@@ -245,7 +245,7 @@ pub struct Sweep {
 
 /// Options of `scenarios planted`.
 #[derive(Debug, Args)]
-pub struct Planted {
+pub struct PlantedArgs {
     /// The names of the deliberately injected bugs to search for. With no arguments at all, the command lists the bugs.
     pub names: Vec<String>,
     /// Search for all planted bugs.

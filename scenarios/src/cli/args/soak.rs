@@ -13,7 +13,7 @@ use crate::{
 
 /// Options of `scenarios soak`.
 #[derive(Clone, Debug, Args)]
-pub struct Soak {
+pub struct SoakArgs {
     /// The environment to run in. `sim` simulates days within minutes. All other environments run in real time.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
     pub world: WorldKind,
@@ -94,7 +94,7 @@ pub struct Soak {
 
 /// Options of `scenarios compare`.
 #[derive(Debug, Args)]
-pub struct Compare {
+pub struct CompareArgs {
     /// The --out directory of the first soak run.
     #[arg(value_name = "FOLDER")]
     pub one: PathBuf,

@@ -8,7 +8,7 @@ use chaos::adapter::EvaluationSummary;
 
 use super::{CommandError, adapter_setup};
 use crate::{
-    cli::TryAdapter,
+    cli::TestAdapterArgs,
     report::{
         AdapterNotes, Verdict,
         run::{RunEvent, RunRequest, WorldKind},
@@ -26,7 +26,7 @@ step \"create\"
   wait 2s
 ";
 
-pub(super) fn test_adapter(options: &TryAdapter) -> Result<Verdict, CommandError> {
+pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, CommandError> {
     let adapter = adapter_setup::load_adapter(&options.adapter)?;
     let entered =
         worlds::prepare_with_operator(WorldKind::Serve, None, &adapter, (&options.operator, None));
@@ -58,7 +58,7 @@ pub(super) fn test_adapter(options: &TryAdapter) -> Result<Verdict, CommandError
             verdict = verdict.worse(Verdict::Liveness);
         }
     }
-    let remarks = outcome.remarks.iter().flat_map(AdapterNotes::lines);
+    let remarks = outcome.remarks.iter().flat_map(AdapterNotes::to_report_lines);
     let why = outcome.reason.map(|reason| format!("why: {reason}"));
     why.into_iter().chain(outcome.said).chain(remarks).for_each(|line| println!("{line}"));
     println!("{}  {}", verdict.to_string().to_uppercase(), adapter.operator);

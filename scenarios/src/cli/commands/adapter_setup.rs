@@ -6,7 +6,7 @@ use chaos::{adapter::Adapter, world::WorldSetupError};
 
 use super::{CommandError, bad_input};
 use crate::{
-    cli::Run,
+    cli::RunArgs,
     report::{
         card::{
             fair::relax_scenario,
@@ -34,7 +34,7 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
 }
 
 /// Loads the adapter passed to `scenarios run`, if any, and checks that the other options are compatible with it.
-pub(super) fn adapter_for_run(options: &Run) -> Result<Option<Arc<Adapter>>, CommandError> {
+pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>, CommandError> {
     let Some(path) = &options.any.adapter else { return Ok(None) };
     let kube_args =
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
@@ -57,7 +57,7 @@ pub(super) fn adapter_for_run(options: &Run) -> Result<Option<Arc<Adapter>>, Com
 }
 
 /// Removes the scenarios that the operator does not support, and returns a message for each one removed.
-pub(super) fn retain_supported(
+pub(super) fn retain_supported_scenarios(
     adapter: Option<&Adapter>,
     entries: &mut Vec<NamedScenario>,
 ) -> Result<Vec<String>, CommandError> {
@@ -75,7 +75,7 @@ pub(super) fn retain_supported(
 
 /// Returns the scenario without the lines that the adapter's operator does not support, and a list of those lines.
 pub(super) fn adapt_scenario(
-    options: &Run,
+    options: &RunArgs,
     adapter: Option<&Adapter>,
     scenario: &Scenario,
 ) -> Result<(Scenario, Vec<String>), CommandError> {
@@ -87,7 +87,7 @@ pub(super) fn adapt_scenario(
 }
 
 pub(super) fn prepare_world_for_run(
-    options: &Run,
+    options: &RunArgs,
     adapter: Option<&Arc<Adapter>>,
 ) -> Result<PreparedWorld, CommandError> {
     let (world, etcd, operator) =

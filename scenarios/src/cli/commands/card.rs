@@ -19,7 +19,8 @@ use tokio::{
 };
 
 use super::{
-    CommandError, adapter_setup, bad_input, failed_to, load_scenarios, outputs::write_output_file,
+    CommandError, adapter_setup, bad_input, failed_to_error, load_scenarios,
+    outputs::write_output_file,
 };
 use crate::{
     cli::{
@@ -42,7 +43,7 @@ use crate::{
 const RUNS_PER_CORE: usize = 8;
 
 /// The delay between starting runs. Processes that start together would slow each other down.
-const START_INTERVAL: Duration = Duration::from_millis(500);
+const RUN_START_INTERVAL: Duration = Duration::from_millis(500);
 
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -53,7 +54,7 @@ struct PlannedRun {
     scored: ScoredRun,
 }
 
-pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandError> {
+pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, CommandError> {
     let (mut cards, runs) = plan_runs(options, &select_scenarios(options)?)?;
     let all = runs.len();
     // Keep the previous page until there is a run to show.
@@ -68,12 +69,15 @@ pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandErr
         return ended.map(|()| Verdict::Crash);
     }
     if options.json {
-        println!("{:#}", json!({"setting": describe_setup(options, left), "cards": cards}));
+        println!(
+            "{:#}",
+            json!({"setting": describe_score_card_setup(options, left), "cards": cards})
+        );
     } else {
-        print!("{}", render_text(&cards, &describe_setup(options, left)));
+        print!("{}", render_text(&cards, &describe_score_card_setup(options, left)));
     }
     ended?;
-    if let Some(signal) = stop_signal::received() {
+    if let Some(signal) = stop_signal::received_stop_signal() {
         return Err(CommandError::StoppedBy(signal));
     }
     let wrong = cards.iter().flat_map(|card| &card.runs).flat_map(|run| run.wrong.keys());
@@ -85,17 +89,17 @@ pub(super) fn score_operators(options: &cli::Card) -> Result<Verdict, CommandErr
 }
 
 fn spawn_error(error: io::Error) -> CommandError {
-    failed_to(format!("start a run: {error}"))
+    failed_to_error(format!("start a run: {error}"))
 }
 
-fn select_scenarios(options: &cli::Card) -> Result<Vec<NamedScenario>, CommandError> {
+fn select_scenarios(options: &cli::ScoreCardArgs) -> Result<Vec<NamedScenario>, CommandError> {
     let mut found = load_scenarios(&options.scenarios)?;
     found.retain(|it| !options.scenarios.is_empty() || is_scored_by_default(&it.scenario));
     Ok(found)
 }
 
 fn plan_runs(
-    options: &cli::Card,
+    options: &cli::ScoreCardArgs,
     scenarios: &[NamedScenario],
 ) -> Result<(Vec<ScoreCard>, Vec<PlannedRun>), CommandError> {
     if options.operator.len() != options.adapter.len() {
@@ -124,7 +128,7 @@ fn plan_runs(
 }
 
 fn plan_run(
-    options: &cli::Card,
+    options: &cli::ScoreCardArgs,
     card: usize,
     (story, seed): (&str, u64),
     number: usize,
@@ -147,7 +151,7 @@ fn plan_run(
 }
 
 async fn execute_runs(
-    options: &cli::Card,
+    options: &cli::ScoreCardArgs,
     cards: &mut [ScoreCard],
     runs: Vec<PlannedRun>,
 ) -> Result<(), CommandError> {
@@ -155,16 +159,16 @@ async fn execute_runs(
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
     eprintln!("starting {left} runs in real time, {jobs} in parallel");
     let one_by_one = stream::iter(runs).then(async |run| {
-        sleep(START_INTERVAL).await;
+        sleep(RUN_START_INTERVAL).await;
         run
     });
     let mut ending = std::pin::pin!(one_by_one.map(execute_run).buffer_unordered(jobs));
-    while left > 0 && stop_signal::received().is_none() {
+    while left > 0 && stop_signal::received_stop_signal().is_none() {
         let Ok(Some(ended)) = timeout(SIGNAL_POLL_INTERVAL, ending.next()).await else { continue };
         let (index, scored, failed_to_start) = ended?;
         let card = &mut cards[index];
         // Ctrl-C also kills the runs, so discard this result.
-        if stop_signal::received().is_some() {
+        if stop_signal::received_stop_signal().is_some() {
             break;
         }
         // An operator that fails to start will fail for the next scenario too.
@@ -207,15 +211,15 @@ async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), Comman
 }
 
 fn write_html_page(
-    options: &cli::Card,
+    options: &cli::ScoreCardArgs,
     cards: &[ScoreCard],
     left: usize,
 ) -> Result<(), CommandError> {
     let Some(path) = &options.html else { return Ok(()) };
-    write_output_file("html", path, &render_html(cards, &describe_setup(options, left)))
+    write_output_file("html", path, &render_html(cards, &describe_score_card_setup(options, left)))
 }
 
-fn describe_setup(options: &cli::Card, left: usize) -> String {
+fn describe_score_card_setup(options: &cli::ScoreCardArgs, left: usize) -> String {
     let seeds = match options.seeds {
         1 => "seed 1".to_owned(),
         last => format!("seeds 1 to {last}"),

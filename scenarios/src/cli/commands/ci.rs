@@ -10,7 +10,7 @@ use std::{
 
 use super::{CommandError, bad_input, fuzz, run, save_report};
 use crate::{
-    cli::{Ci, Cli, Command, Fuzz, Run, output::summary},
+    cli::{CiArgs, Cli, Command, FuzzArgs, RunArgs, output::summary},
     fuzz::shard::{SuiteResult, result_file},
     report::Verdict,
 };
@@ -18,9 +18,9 @@ use crate::{
 /// The environment variable in which GitHub Actions passes the path of the job summary.
 const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
 
-pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
-    let (scenarios, campaign_options) = subcommand_options(options)?;
-    remove_old_result(options)?;
+pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
+    let (scenarios, campaign_options) = run_and_fuzz_options(options)?;
+    remove_old_shard_result(options)?;
     let reports = run::run_scenarios(&scenarios)?;
     let counted = reports.iter().map(crate::report::Report::effective_verdict);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
@@ -46,7 +46,7 @@ pub(super) fn run_ci(options: &Ci) -> Result<Verdict, CommandError> {
 }
 
 /// Deletes this shard's previous result file, so that `merge` cannot use it if this run ends before fuzzing starts.
-fn remove_old_result(options: &Ci) -> Result<(), CommandError> {
+fn remove_old_shard_result(options: &CiArgs) -> Result<(), CommandError> {
     let path = result_file(&options.out, options.shard);
     match fs::remove_file(&path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -65,7 +65,7 @@ pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandEr
     Ok(())
 }
 
-fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
+fn run_and_fuzz_options(options: &CiArgs) -> Result<(RunArgs, FuzzArgs), CommandError> {
     let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
     let (junit, html) = (file("scenarios.xml"), file("scenarios.html"));
@@ -91,8 +91,8 @@ fn subcommand_options(options: &Ci) -> Result<(Run, Fuzz), CommandError> {
     fuzz.extend(more.into_iter().flat_map(|(option, value)| [option.to_owned(), value]));
     match (parse_command(run)?, parse_command(fuzz)?) {
         (Command::Run(run), Command::Fuzz(fuzz)) => {
-            let Ci { no_shrink, require_coverage, generator, .. } = *options;
-            Ok((run, Fuzz { no_shrink, require_coverage, generator, ..fuzz }))
+            let CiArgs { no_shrink, require_coverage, generator, .. } = *options;
+            Ok((run, FuzzArgs { no_shrink, require_coverage, generator, ..fuzz }))
         }
         _ => Err(bad_input("internal error: `ci` did not expand to `run` and `fuzz`")),
     }

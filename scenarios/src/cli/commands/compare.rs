@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{CommandError, bad_input, soak::journal};
-use crate::{cli::Compare, report::Verdict};
+use crate::{cli::CompareArgs, report::Verdict};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 
@@ -22,19 +22,19 @@ struct SoakRun {
 }
 
 const TABLE_ROWS: [TableRow; 10] = [
-    ("begun", |soak| format_value(&soak.begin["at"])),
-    ("seed", |soak| format_value(&soak.begin["seed"])),
-    ("etcd", |soak| format_value(&soak.begin["etcd_version"])),
+    ("begun", |soak| format_json_value(&soak.begin["at"])),
+    ("seed", |soak| format_json_value(&soak.begin["seed"])),
+    ("etcd", |soak| format_json_value(&soak.begin["etcd_version"])),
     ("simulated days", |soak| format!("{:.1}", soak.simulated_days())),
     ("wall-clock seconds per day", |soak| soak.format_per_day("/wall_s")),
     ("faults per day", |soak| soak.format_per_day("/faults")),
     ("writes per day", |soak| soak.format_per_day("/clients/acknowledged")),
-    ("longest stall, s", |soak| soak.format_in_units("/longest_stall_ms", 1_000.0)),
-    ("memory, MiB", |soak| soak.format_in_units("/resident_kib", 1_024.0)),
-    ("verdict", |soak| format_value(&soak.verdict["verdict"])),
+    ("longest stall, s", |soak| soak.format_divided_by("/longest_stall_ms", 1_000.0)),
+    ("memory, MiB", |soak| soak.format_divided_by("/resident_kib", 1_024.0)),
+    ("verdict", |soak| format_json_value(&soak.verdict["verdict"])),
 ];
 
-pub(super) fn compare_soak_runs(options: &Compare) -> Result<Verdict, CommandError> {
+pub(super) fn compare_soak_runs(options: &CompareArgs) -> Result<Verdict, CommandError> {
     let (one, other) = (SoakRun::read(&options.one)?, SoakRun::read(&options.other)?);
     let (left, right) = (options.one.display().to_string(), options.other.display().to_string());
     let mut rows = vec![(String::new(), left, right)];
@@ -78,20 +78,23 @@ impl SoakRun {
         self.last["world_s"].as_f64().unwrap_or_default() / SECONDS_PER_DAY
     }
 
-    fn number_in_report(&self, pointer: &str) -> f64 {
+    fn number_in_last_report(&self, pointer: &str) -> f64 {
         self.last.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
     fn format_per_day(&self, pointer: &str) -> String {
-        format!("{:.1}", self.number_in_report(pointer) / self.simulated_days().max(f64::EPSILON))
+        format!(
+            "{:.1}",
+            self.number_in_last_report(pointer) / self.simulated_days().max(f64::EPSILON)
+        )
     }
 
-    fn format_in_units(&self, pointer: &str, of: f64) -> String {
-        format!("{:.1}", self.number_in_report(pointer) / of)
+    fn format_divided_by(&self, pointer: &str, of: f64) -> String {
+        format!("{:.1}", self.number_in_last_report(pointer) / of)
     }
 }
 
-fn format_value(value: &Value) -> String {
+fn format_json_value(value: &Value) -> String {
     match value {
         Value::Null => "not reported".to_owned(),
         Value::String(text) => text.clone(),

@@ -11,17 +11,17 @@ use std::{
 
 use serde_json::Value;
 
-use super::{CommandError, failed_to};
+use super::{CommandError, failed_to_error};
 use crate::{
-    cli::{CheckDeterminism, output::progress::Progress},
+    cli::{CheckDeterminism, output::progress::ProgressSpinner},
     report::Verdict,
     scenario::library,
 };
 
 pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, CommandError> {
     library::find(&options.scenario)?;
-    let folder = tempfile::tempdir().map_err(io_error("create a directory for traces"))?;
-    let mut progress = Progress::on_stderr();
+    let folder = tempfile::tempdir().map_err(io_error_mapper("create a directory for traces"))?;
+    let mut progress = ProgressSpinner::on_stderr();
     let mut seeds_by_hash: BTreeMap<String, u64> = BTreeMap::new();
     for seed in 1..=options.seeds {
         progress.show(&format!("seed {seed} of {}", options.seeds));
@@ -48,8 +48,8 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
     Ok(Verdict::Pass)
 }
 
-fn io_error(doing: &'static str) -> impl FnOnce(io::Error) -> CommandError {
-    move |error| failed_to(format!("{doing}: {error}"))
+fn io_error_mapper(doing: &'static str) -> impl FnOnce(io::Error) -> CommandError {
+    move |error| failed_to_error(format!("{doing}: {error}"))
 }
 
 fn run_twice(
@@ -63,7 +63,7 @@ fn run_twice(
 }
 
 fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
-    Command::new(std::env::current_exe().map_err(io_error("find this program"))?)
+    Command::new(std::env::current_exe().map_err(io_error_mapper("find this program"))?)
         .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
         .arg("--trace")
         .arg(trace)
@@ -71,17 +71,17 @@ fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandEr
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit())
         .spawn()
-        .map_err(io_error("start a run"))
+        .map_err(io_error_mapper("start a run"))
 }
 
 /// Waits for the `child` process that runs a scenario, and returns the hash of its event trace, even if the run failed.
 fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
-    let output = child.wait_with_output().map_err(io_error("read a run's output"))?;
+    let output = child.wait_with_output().map_err(io_error_mapper("read a run's output"))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("it printed no report");
-        failed_to(format!("get a trace of seed {seed}: {}: {reason}", output.status))
+        failed_to_error(format!("get a trace of seed {seed}: {}: {reason}", output.status))
     })
 }
 

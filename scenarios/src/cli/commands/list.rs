@@ -4,11 +4,11 @@ use serde_json::json;
 
 use super::{CommandError, load_scenarios};
 use crate::{
-    cli::{List, output::color::Colorizer},
+    cli::{ListArgs, output::color::Colorizer},
     scenario::{library, library::NamedScenario},
 };
 
-pub(super) fn list_scenarios(options: &List) -> Result<(), CommandError> {
+pub(super) fn list_scenarios(options: &ListArgs) -> Result<(), CommandError> {
     let entries = load_scenarios(&options.scenarios)?;
     if options.json {
         let documents: Vec<_> = entries.iter().map(entry_to_json).collect();

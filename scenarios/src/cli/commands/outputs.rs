@@ -12,17 +12,17 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandError, failed_to, write_atomically};
+use super::{CommandError, failed_to_error, write_atomically};
 use crate::{
     cli::{
-        Run,
+        RunArgs,
         output::{index, junit},
     },
     report::{Report, RunParameters, Verdict},
 };
 
 pub(super) struct RunOutputs<'a> {
-    options: &'a Run,
+    options: &'a RunArgs,
     /// The index and per-run HTML pages, if `--html` names a directory or is used with several runs.
     pages: Option<HtmlPages>,
     has_trace_of_a_failure: bool,
@@ -42,7 +42,7 @@ struct HtmlPages {
 }
 
 impl<'a> RunOutputs<'a> {
-    pub(super) fn new(options: &'a Run, several: bool) -> Result<Self, CommandError> {
+    pub(super) fn new(options: &'a RunArgs, several: bool) -> Result<Self, CommandError> {
         let html = options.html.as_deref();
         let pages = html.filter(|path| several || path.is_dir()).map(HtmlPages::from_path);
         let html = pages.as_ref().map(|pages| pages.index.as_path()).or(html);
@@ -55,7 +55,7 @@ impl<'a> RunOutputs<'a> {
         ];
         for (option, path) in asked.into_iter().filter_map(|(it, path)| Some((it, path?))) {
             check_writable(path)
-                .map_err(|error| write_error(option, path, &error).into_bad_input())?;
+                .map_err(|error| output_file_error(option, path, &error).into_bad_input())?;
         }
         Ok(Self {
             options,
@@ -103,7 +103,7 @@ impl<'a> RunOutputs<'a> {
             }
             file.flush()
         };
-        append().map_err(|error| write_error("history", path, &error))
+        append().map_err(|error| output_file_error("history", path, &error))
     }
 
     /// Updates the output files after a run. `reports` covers all runs so far, with the new one last.
@@ -175,11 +175,11 @@ fn check_writable(path: &Path) -> std::io::Result<()> {
 
 /// Writes `text` to `path` atomically. An error names `option`, the command-line flag that supplied the path.
 pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result<(), CommandError> {
-    write_atomically(path, text).map_err(|error| write_error(option, path, &error))
+    write_atomically(path, text).map_err(|error| output_file_error(option, path, &error))
 }
 
-fn write_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
-    failed_to(format!("write --{option} {}: {error}", path.display()))
+fn output_file_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
+    failed_to_error(format!("write --{option} {}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -12,15 +12,15 @@ use chaos::{
     mutants::{PLANTED_BUGS, PlantedBug, card, card::BugScore},
 };
 use serde_json::json;
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
-use super::{CommandError, bad_input, failed_to};
+use super::{CommandError, bad_input, failed_to_error};
 use crate::{
-    cli::Planted,
+    cli::PlantedArgs,
     fuzz::{
-        Attempt,
+        FuzzRunResult,
         failure::{fault_count, instruction_count},
-        generate, run_attempt, run_with_planted_bug,
+        generate, run_fuzz_scenario, run_with_planted_bug,
         shrink::shrink,
     },
     report::Verdict,
@@ -34,8 +34,8 @@ const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
 
-pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
-    if !is_search_requested(options) {
+pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
+    if !should_run_bug_search(options) {
         list_bugs();
         return Ok(Verdict::Pass);
     }
@@ -43,8 +43,12 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
     let walk = library::find("walk-1-3-5-3-1");
     let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
     let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
-    let mut search =
-        BugSearch { walk: walk.scenario, files, kinds: Fault::kinds(), passes: BTreeMap::new() };
+    let mut search = BugSearch {
+        walk: walk.scenario,
+        files,
+        kinds: Fault::one_of_each_kind(),
+        passes: BTreeMap::new(),
+    };
     let mut scores = Vec::new();
     for bug in chosen {
         let score = search.search_for_bug(bug, options);
@@ -56,17 +60,18 @@ pub(super) fn run(options: &Planted) -> Result<Verdict, CommandError> {
             // Write the score card after each bug, so that an interrupted search keeps its results.
             let page =
                 card::render_markdown(&scores, PLANTED_BUGS.len(), &score_card_command(options));
-            fs::write(path, page)
-                .map_err(|why| failed_to(format!("write --card {}: {why}", path.display())))?;
+            fs::write(path, page).map_err(|why| {
+                failed_to_error(format!("write --card {}: {why}", path.display()))
+            })?;
         }
     }
     print_summary(options, &scores);
-    let missed = scores.iter().any(|score| !score.is_found());
+    let missed = scores.iter().any(|score| !score.was_bug_detected());
     Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
 }
 
-fn is_search_requested(options: &Planted) -> bool {
-    let Planted { names, run, seeds, shard, card, json } = options;
+fn should_run_bug_search(options: &PlantedArgs) -> bool {
+    let PlantedArgs { names, run, seeds, shard, card, json } = options;
     let has_options = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
     *run || has_options || *json
 }
@@ -80,7 +85,7 @@ fn list_bugs() {
     println!("search for all bugs: scenarios planted --run");
 }
 
-fn score_card_command(options: &Planted) -> String {
+fn score_card_command(options: &PlantedArgs) -> String {
     let card: String = options.card.iter().map(|path| path.display().to_string()).collect();
     let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
     let names: String = options.names.iter().map(|name| format!(" {name}")).collect();
@@ -89,12 +94,12 @@ fn score_card_command(options: &Planted) -> String {
     format!("scenarios planted{names} --seeds {seeds}{shard} --card {card}")
 }
 
-fn selected_bugs(options: &Planted) -> Result<Vec<&'static PlantedBug>, CommandError> {
+fn selected_bugs(options: &PlantedArgs) -> Result<Vec<&'static PlantedBug>, CommandError> {
     if options.names.is_empty() {
-        return Ok(options.shard.select(PLANTED_BUGS.iter()));
+        return Ok(options.shard.take_own_items(PLANTED_BUGS.iter()));
     }
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
-    let selected = options.shard.select(named.map_err(bad_input)?);
+    let selected = options.shard.take_own_items(named.map_err(bad_input)?);
     if selected.is_empty() {
         eprintln!("shard {}/{} has no bugs", options.shard.index + 1, options.shard.of);
     }
@@ -116,7 +121,7 @@ const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 struct BugDetection {
     scenario: Scenario,
     seed: u64,
-    failed: Attempt,
+    failed: FuzzRunResult,
 }
 
 impl BugSearch {
@@ -132,8 +137,8 @@ impl BugSearch {
         }
     }
 
-    fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &Planted) -> BugScore {
-        let began = wall_time();
+    fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &PlantedArgs) -> BugScore {
+        let began = real_monotonic_time();
         let by_walk = self.try_detect_bug(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
             .find_map(|seed| self.try_detect_bug(bug, seed));
@@ -143,12 +148,13 @@ impl BugSearch {
             Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
-        let seconds = (wall_time() - began).as_secs_f64();
+        let seconds = (real_monotonic_time() - began).as_secs_f64();
         let seeds = by_seed.as_ref().map(|detection| detection.seed);
         let found_by_walk = by_walk.is_some();
         // Prefer the scaling scenario: it has no faults, so it is already small.
         let detection = by_walk.or(by_seed).or(by_file);
-        let smallest = detection.as_ref().map(|detection| shrink_detection(detection, bug));
+        let smallest =
+            detection.as_ref().map(|detection| shrink_detecting_scenario(detection, bug));
         let symptom = detection.map(|detection| detection.failed.symptom);
         BugScore {
             name: bug.name,
@@ -172,7 +178,7 @@ impl BugSearch {
     }
 
     fn passes_without_bug(&mut self, run: u64, scenario: &Scenario) -> bool {
-        let passes = || run_attempt(scenario, seed_for_run(run)).passed();
+        let passes = || run_fuzz_scenario(scenario, seed_for_run(run)).passed();
         *self.passes.entry(run).or_insert_with(passes)
     }
 }
@@ -181,18 +187,19 @@ fn seed_for_run(run: u64) -> u64 {
     if run < BUILT_IN_RUN_OFFSET { run.max(1) } else { 1 }
 }
 
-fn shrink_detection(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {
+fn shrink_detecting_scenario(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {
     let (seed, symptom) = (detection.seed, &detection.failed.symptom);
-    let until = wall_time() + SHRINK_TIMEOUT;
+    let until = real_monotonic_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {
-        wall_time() < until && run_with_planted_bug(it, seed, Some(bug)).symptom == *symptom
+        real_monotonic_time() < until
+            && run_with_planted_bug(it, seed, Some(bug)).symptom == *symptom
     };
     shrink(&detection.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
 }
 
-fn print_summary(options: &Planted, scores: &[BugScore]) {
-    let found = scores.iter().filter(|score| score.is_found()).count();
-    let median = card::median_seeds(scores);
+fn print_summary(options: &PlantedArgs, scores: &[BugScore]) {
+    let found = scores.iter().filter(|score| score.was_bug_detected()).count();
+    let median = card::median_scenarios_to_detect(scores);
     if options.json {
         let document = json!({"found": found, "of": scores.len(), "median_seeds": median,
             "bugs": scores});
@@ -211,7 +218,8 @@ mod tests {
     fn named_bugs_are_split_between_shards() {
         let names: Vec<_> = PLANTED_BUGS.iter().take(3).map(|bug| bug.name.to_owned()).collect();
         let shard = "2/2".parse().expect("a shard");
-        let options = Planted { names, run: false, seeds: None, shard, card: None, json: false };
+        let options =
+            PlantedArgs { names, run: false, seeds: None, shard, card: None, json: false };
         let selected = selected_bugs(&options).expect("known bugs");
         assert_eq!(Vec::from_iter(selected.iter().map(|bug| bug.name)), [PLANTED_BUGS[1].name]);
         let recorded = format!("{} --seeds 30 --shard 2/2", options.names.join(" "));

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use crate::{
     cli::output::page::{render_html, run_log::RunLog},
     report::{
         Report, RunParameters, StepReport,
-        run::{RunEvent, RunOutcome, RunResult},
+        run::{RunEvent, RunOutcome, RunOutcomeWithTrace},
     },
     scenario::Scenario,
 };
@@ -28,9 +28,9 @@ impl RunRecording {
     pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
         self.log.record_event(&event);
         match &mut event {
-            RunEvent::Began { .. } => self.step_began = wall_time(),
+            RunEvent::Began { .. } => self.step_began = real_monotonic_time(),
             RunEvent::Ended(step) => {
-                step.wall = wall_time() - self.step_began;
+                step.wall = real_monotonic_time() - self.step_began;
                 self.steps.push(step.clone());
             }
             _ => {}
@@ -46,7 +46,7 @@ impl RunRecording {
     pub(super) fn build_report(
         &mut self,
         subject: RunParameters,
-        ran: RunResult,
+        ran: RunOutcomeWithTrace,
         wall: Duration,
     ) -> Report {
         let RunOutcome {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{CommandError, bad_input, run};
 use crate::{
-    cli::{Cli, Command, Replay},
+    cli::{Cli, Command, ReplayArgs},
     report::{Verdict, reproduce},
     scenario::parse,
 };
@@ -23,7 +23,7 @@ struct RecordedRun {
     trace_hash: Option<String>,
 }
 
-pub(super) fn replay(options: &Replay) -> Result<Verdict, CommandError> {
+pub(super) fn replay(options: &ReplayArgs) -> Result<Verdict, CommandError> {
     let recorded = find_recorded_run(&options.what)?;
     let mut run_options = parse_run_command(&recorded.line)?;
     run_options.json |= options.json;
@@ -58,7 +58,7 @@ fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<S
 
 fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
     if !Path::new(what).is_file() {
-        return find_in_text(what).ok_or_else(|| nothing_to_replay_error(what));
+        return find_run_in_text_output(what).ok_or_else(|| nothing_to_replay_error(what));
     }
     let text = text::read_file(Path::new(what))
         .map_err(|error| bad_input(format!("failed to read {what}: {error}")))?;
@@ -68,7 +68,7 @@ fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
         return Ok(RecordedRun { line: reproduce::join(&words), trace_hash: None });
     }
     find_in_json_report(&text)
-        .or_else(|| find_in_text(&text))
+        .or_else(|| find_run_in_text_output(&text))
         .ok_or_else(|| nothing_to_replay_error(what))
 }
 
@@ -104,10 +104,10 @@ fn find_reproduce_command(value: &Value) -> Option<&str> {
 }
 
 /// Finds a reproduce command in text output: that of the first run that did not pass, or else that of the last run.
-fn find_in_text(text: &str) -> Option<RecordedRun> {
+fn find_run_in_text_output(text: &str) -> Option<RecordedRun> {
     let (mut passed, mut last) = (true, None);
     for line in text.lines() {
-        let line = strip_timestamp(line.trim_matches(text::is_blank));
+        let line = strip_timestamp(line.trim_matches(text::is_whitespace_or_zero_width));
         if let Some(verdict) = line.split_whitespace().next() {
             let is_verdict = |it: &Verdict| it.to_string().to_uppercase() == verdict;
             let failed = Verdict::FAILED.iter().chain([&Verdict::Undecided]).any(is_verdict);
@@ -120,7 +120,7 @@ fn find_in_text(text: &str) -> Option<RecordedRun> {
             line.split_once("</").map_or((line, false), |(line, _)| (line, true));
         passed &= !ends_a_failure;
         let line = line.trim_start_matches("reproduce:");
-        let line = line.trim_start_matches(text::is_blank);
+        let line = line.trim_start_matches(text::is_whitespace_or_zero_width);
         let line = match line.strip_prefix("cargo run ").and_then(|it| it.split_once("-- ")) {
             Some((_, words)) => format!("scenarios {words}"),
             None => line.to_owned(),
@@ -152,7 +152,7 @@ fn is_run_command(line: &str) -> bool {
     matches!(&words[..], [program, command, _, ..] if program == "scenarios" && command == "run")
 }
 
-pub(super) fn parse_run_command(line: &str) -> Result<crate::cli::Run, CommandError> {
+pub(super) fn parse_run_command(line: &str) -> Result<crate::cli::RunArgs, CommandError> {
     let words = reproduce::split(line).map_err(|why| bad_input(format!("{why}: {line}")))?;
     match Cli::try_parse_from(words).map(|cli| cli.command) {
         Ok(Command::Run(options)) => Ok(options),
@@ -171,15 +171,15 @@ mod tests {
     fn the_line_is_found_in_saved_output() {
         let output = "PASS  walk in 3 s\nreproduce: scenarios run walk --world sim --seed 7\n";
         let line = "scenarios run walk --world sim --seed 7".to_owned();
-        assert_eq!(find_in_text(output), Some(RecordedRun { line, trace_hash: None }));
-        assert_eq!(find_in_text("nothing here"), None);
+        assert_eq!(find_run_in_text_output(output), Some(RecordedRun { line, trace_hash: None }));
+        assert_eq!(find_run_in_text_output("nothing here"), None);
     }
 
     #[test]
     fn a_line_is_found_in_a_junit_report() {
         let report = "<failure message=\"safety: a\">safety: a\nreproduce: scenarios run \
                       'a &amp; b' --planted always-available</failure>\n";
-        let found = find_in_text(report).map(|found| found.line);
+        let found = find_run_in_text_output(report).map(|found| found.line);
         assert_eq!(found.as_deref(), Some("scenarios run 'a & b' --planted always-available"));
     }
 
@@ -187,7 +187,7 @@ mod tests {
     fn the_failed_run_is_chosen_from_a_log() {
         let log = "PASS  a in 3 s\nreproduce: scenarios run a\nLIVENESS  b in 3 s\n\
                    reproduce: scenarios run b\nPASS  c in 3 s\nreproduce: scenarios run c\n";
-        let found = |text: &str| find_in_text(text).map(|found| found.line);
+        let found = |text: &str| find_run_in_text_output(text).map(|found| found.line);
         assert_eq!(found(log).as_deref(), Some("scenarios run b"));
         let of_ci = log.replace("\n", "\n2026-12-23T20:00:00.1234567Z ");
         assert_eq!(found(&of_ci).as_deref(), Some("scenarios run b"));

@@ -9,53 +9,53 @@ use std::{
 };
 
 use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, adapter_setup, bad_input, failed_to, jobs, load_scenarios,
+    CommandError, adapter_setup, bad_input, failed_to_error, jobs, load_scenarios,
     outputs::{RunOutputs, write_output_file},
     recording::RunRecording,
     timeout,
 };
 use crate::{
     cli::{
-        Run,
+        RunArgs,
         output::{RunReporter, SilentReporter, console::ConsoleReporter, corpus, json},
     },
     fuzz::panic_message,
     report::{
         Report, RunParameters, Verdict, reproduce,
-        run::{RunEvent, RunRequest, RunResult, WorldKind},
+        run::{RunEvent, RunOutcomeWithTrace, RunRequest, WorldKind},
     },
     scenario::{Scenario, library, library::NamedScenario},
     worlds::PreparedWorld,
 };
 
-pub(super) fn run(options: &Run) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &RunArgs) -> Result<Verdict, CommandError> {
     let reports = run_scenarios(options)?;
     print_json_and_get_verdict(options, &reports)
 }
 
 /// Prints the JSON report if `--json` is set, and returns the worst verdict.
 pub(super) fn print_json_and_get_verdict(
-    options: &Run,
+    options: &RunArgs,
     reports: &[Report],
 ) -> Result<Verdict, CommandError> {
     if options.json {
         let document = json::render_json(reports)
-            .map_err(|error| failed_to(format!("write the report: {error}")))?;
+            .map_err(|error| failed_to_error(format!("write the report: {error}")))?;
         println!("{document}");
     }
     Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.effective_verdict())))
 }
 
-pub(super) fn run_scenarios(options: &Run) -> Result<Vec<Report>, CommandError> {
+pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandError> {
     let mut entries =
         if options.all { library::all_built_in()? } else { load_scenarios(&options.scenarios)? };
     validate_options(options)?;
     let adapter = adapter_setup::adapter_for_run(options)?;
-    let not_offered = adapter_setup::retain_supported(adapter.as_deref(), &mut entries)?;
-    let runs = options.shard.select(plan_runs(options, &entries)?);
+    let not_offered = adapter_setup::retain_supported_scenarios(adapter.as_deref(), &mut entries)?;
+    let runs = options.shard.take_own_items(plan_runs(options, &entries)?);
     let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
@@ -107,7 +107,7 @@ struct PlannedRun<'a> {
 
 /// Returns a run for each scenario and seed. Command-line options override the scenario file's seed and planted bug.
 fn plan_runs<'a>(
-    options: &Run,
+    options: &RunArgs,
     entries: &'a [NamedScenario],
 ) -> Result<Vec<PlannedRun<'a>>, CommandError> {
     let mut runs = Vec::new();
@@ -138,7 +138,7 @@ pub(super) fn resolve_planted_bug(
     Ok(given.or(named.map_err(|why| bad_input(format!("{}: {why}", entry.name)))?))
 }
 
-fn validate_options(options: &Run) -> Result<(), CommandError> {
+fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.etcd.is_some() && !process {
@@ -176,7 +176,7 @@ struct FinishedRun {
 }
 
 fn execute_run(
-    options: &Run,
+    options: &RunArgs,
     world: &PreparedWorld,
     adapter: Option<&Arc<Adapter>>,
     planned: &PlannedRun<'_>,
@@ -189,7 +189,7 @@ fn execute_run(
     if let Some(version) = options.etcd_version.or(only) {
         scenario.cluster.version = version;
     }
-    let subject = describe_run(options, planned, &scenario.cluster.version.to_string());
+    let subject = build_run_parameters(options, planned, &scenario.cluster.version.to_string());
     show.begin(&subject, &scenario);
     let request = RunRequest {
         keep_trace: options.trace.is_some(),
@@ -199,16 +199,18 @@ fn execute_run(
         ..RunRequest::new(scenario.clone(), seed)
     };
     let mut recording = RunRecording::default();
-    let began = wall_time();
+    let began = real_monotonic_time();
     let mut on_event = |event: RunEvent| show.event(&recording.record_event(event));
     let ran = catch_unwind(AssertUnwindSafe(|| match options.timeout {
         Some(limit) => timeout::run_with_timeout(limit, request, &mut on_event),
         None => world.run(&request, &mut on_event),
     }));
-    let wall = wall_time() - began;
+    let wall = real_monotonic_time() - began;
     let mut ran = match ran {
         Ok(ran) => ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?,
-        Err(panic) => RunResult::crashed(panic_message(&*panic), recording.last_step_end()),
+        Err(panic) => {
+            RunOutcomeWithTrace::from_crash(panic_message(&*panic), recording.last_step_end())
+        }
     };
     if let Some(remarks) = &mut ran.outcome.remarks {
         remarks.left_out = left_out;
@@ -222,7 +224,11 @@ fn execute_run(
     Ok(FinishedRun { report, scenario, recording, trace, histories })
 }
 
-fn describe_run(options: &Run, planned: &PlannedRun<'_>, etcd_version: &str) -> RunParameters {
+fn build_run_parameters(
+    options: &RunArgs,
+    planned: &PlannedRun<'_>,
+    etcd_version: &str,
+) -> RunParameters {
     let PlannedRun { entry, seed, planted } = *planned;
     let mut args: Vec<String> = ["scenarios", "run", &entry.name].map(str::to_owned).into();
     let mut option = |name: &str, value: String| args.extend([name.to_owned(), value]);

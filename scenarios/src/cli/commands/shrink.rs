@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use super::{
-    CommandError, bad_input, failed_to,
+    CommandError, bad_input, failed_to_error,
     fuzz::worker_args,
     run::{resolve_planted_bug, resolve_seed},
     save_report,
 };
 use crate::{
-    cli::{Shrink, output::progress::Progress},
+    cli::{ShrinkArgs, output::progress::ProgressSpinner},
     fuzz::{
         failure::fault_count,
         run_with_planted_bug,
@@ -25,7 +25,7 @@ use crate::{
 /// The number of shrink attempts between progress lines when standard error is not a terminal.
 const ATTEMPTS_PER_PROGRESS_LINE: u32 = 5;
 
-pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let entry = library::find(&options.scenario)?;
     let seed = resolve_seed(options.seed, &entry);
     let planted = resolve_planted_bug(options.planted, &entry)?;
@@ -39,7 +39,7 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
     let _ = stop_signal::install_handlers();
     let time = options.lasting.duration();
     let limits = ShrinkLimits { tries: options.budget, time, run: Duration::MAX };
-    let mut progress = Progress::on_stderr();
+    let mut progress = ProgressSpinner::on_stderr();
     let mut on_progress = |tried: u32, smallest: &_| {
         let line =
             format!("{tried} smaller scenarios tried, {} faults left", fault_count(smallest));
@@ -52,7 +52,8 @@ pub(super) fn run(options: &Shrink) -> Result<Verdict, CommandError> {
     let smallest =
         shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut on_progress);
     progress.clear();
-    let smallest = smallest.map_err(|why| failed_to(format!("start a worker process: {why}")))?;
+    let smallest =
+        smallest.map_err(|why| failed_to_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => {
             eprintln!("nothing to shrink: removing any line could make a correct operator fail too")

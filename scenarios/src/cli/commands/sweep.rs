@@ -11,24 +11,24 @@ use chaos::{
     faults::{Fault, FaultLocation, ScheduledFault},
     targeting::{FaultTrigger, OperatorCall},
 };
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{CommandError, bad_input, non_conflicting_path, save_report};
 use crate::{
     cli::{
-        Sweep,
-        output::{format_seconds, progress::Progress},
+        SweepArgs,
+        output::{format_seconds, progress::ProgressSpinner},
     },
-    fuzz::{object_churn, run_attempt},
+    fuzz::{object_churn, run_fuzz_scenario},
     report::{Verdict, reproduce},
     scenario::{
         Action, Instruction, Scenario, lexer, library, library::NamedScenario, matching, sentence,
     },
 };
 
-pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let entry = library::find(&options.scenario)?;
-    let baseline = run_attempt(&entry.scenario, options.seed);
+    let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
     if !baseline.passed() {
         let why = baseline.reason.unwrap_or_default();
         return Err(bad_input(format!("{} fails without any fault: {why}", entry.name)));
@@ -46,15 +46,15 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
             entry.name
         )));
     }
-    let share = options.shard.select(scheduled_faults);
+    let share = options.shard.take_own_items(scheduled_faults);
     println!("{} runs of {}, seed {}", share.len(), entry.name, options.seed);
     let mut worst = Verdict::Pass;
     let mut failed = 0;
-    let (began, mut last_logged) = (wall_time(), wall_time());
-    let mut progress = Progress::on_stderr();
+    let (began, mut last_logged) = (real_monotonic_time(), real_monotonic_time());
+    let mut progress = ProgressSpinner::on_stderr();
     for (index, scheduled) in share.iter().enumerate() {
         let with_fault = insert_fault(&entry.scenario, *scheduled);
-        let attempt = run_attempt(&with_fault, options.seed);
+        let attempt = run_fuzz_scenario(&with_fault, options.seed);
         let mut more =
             object_churn::churn_above_baseline(&baseline.object_counts, &attempt.object_counts);
         more.retain(|_| is_operator_or_api_fault(&scheduled.fault));
@@ -72,13 +72,13 @@ pub(super) fn run(options: &Sweep) -> Result<Verdict, CommandError> {
         }
         let line = format!("{} of {}, {failed} failed", index + 1, share.len());
         progress.show(&line);
-        if !progress.is_visible() && (wall_time() - last_logged).as_secs() >= 30 {
-            last_logged = wall_time();
+        if !progress.is_visible() && (real_monotonic_time() - last_logged).as_secs() >= 30 {
+            last_logged = real_monotonic_time();
             eprintln!("{line}");
         }
     }
     progress.clear();
-    let seconds = (wall_time() - began).as_secs_f64();
+    let seconds = (real_monotonic_time() - began).as_secs_f64();
     println!("{} runs, {failed} failed, {seconds:.0} s", share.len());
     Ok(worst)
 }
@@ -92,9 +92,9 @@ fn is_operator_or_api_fault(fault: &Fault) -> bool {
 fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(writes).unwrap_or(u32::MAX);
     let kills: Vec<Fault> =
-        Fault::kinds().into_iter().filter(|it| it.trigger_call().is_some()).collect();
+        Fault::one_of_each_kind().into_iter().filter(|it| it.trigger_call().is_some()).collect();
     let scheduled_faults = (1..=last).flat_map(|nth| {
-        let faults = kills.iter().map(move |kill| kill.at(nth, OperatorCall::Write));
+        let faults = kills.iter().map(move |kill| kill.with_trigger_call(nth, OperatorCall::Write));
         faults.map(|fault| ScheduledFault { trigger: FaultTrigger::Now, fault })
     });
     scheduled_faults.collect()
@@ -138,7 +138,7 @@ fn insert_fault(scenario: &Scenario, scheduled: ScheduledFault) -> Scenario {
 }
 
 fn save_failing_scenario(
-    options: &Sweep,
+    options: &SweepArgs,
     entry: &NamedScenario,
     index: usize,
     scenario: &Scenario,

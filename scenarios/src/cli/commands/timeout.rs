@@ -11,10 +11,10 @@ use std::{
 };
 
 use chaos::world::WorldSetupError;
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use crate::{
-    report::run::{EventSink, RunEvent, RunRequest, RunResult},
+    report::run::{EventSink, RunEvent, RunOutcomeWithTrace, RunRequest},
     scenario::Span,
     worlds::sim,
 };
@@ -24,7 +24,7 @@ pub(super) fn run_with_timeout(
     limit: Span,
     request: RunRequest,
     on_event: EventSink<'_>,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let (sender, receiver) = mpsc::channel();
     let running = thread::spawn(move || {
         // After a timeout, stop with `resume_unwind`: unlike `panic!`, it prints nothing.
@@ -32,8 +32,8 @@ pub(super) fn run_with_timeout(
             sender.send(event).unwrap_or_else(|_| resume_unwind(Box::new(())))
         })
     });
-    let (end, mut reached) = (wall_time() + limit.duration(), Duration::ZERO);
-    while let Some(left) = end.checked_sub(wall_time()) {
+    let (end, mut reached) = (real_monotonic_time() + limit.duration(), Duration::ZERO);
+    while let Some(left) = end.checked_sub(real_monotonic_time()) {
         match receiver.recv_timeout(left) {
             Ok(event) => {
                 if let RunEvent::Looked(snapshot) = &event {
@@ -49,5 +49,5 @@ pub(super) fn run_with_timeout(
     }
     let why =
         format!("the run did not finish within {limit} of wall-clock time; increase --timeout");
-    Ok(RunResult::crashed(why, reached))
+    Ok(RunOutcomeWithTrace::from_crash(why, reached))
 }

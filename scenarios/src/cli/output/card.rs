@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::markup::escape;
+use super::markup::escape_markup;
 use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
 
 #[must_use]
@@ -18,7 +18,7 @@ pub fn summarize_run(run: &ScoredRun) -> String {
     failed.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
 }
 
-fn findings(run: &ScoredRun) -> Vec<(&str, &String)> {
+fn labelled_run_problems(run: &ScoredRun) -> Vec<(&str, &String)> {
     let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
     let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
     wrong.chain(run.not_judged.iter().map(|why| ("inconclusive", why))).chain(never_came).collect()
@@ -30,9 +30,11 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
     let mut text = String::new();
     for card in cards {
-        for run in card.runs.iter().filter(|run| !findings(run).is_empty()) {
+        for run in card.runs.iter().filter(|run| !labelled_run_problems(run).is_empty()) {
             text += &format!("{}, {}\n", card.operator, run.story);
-            text.extend(findings(run).into_iter().map(|(heading, what)| line(heading, what)));
+            text.extend(
+                labelled_run_problems(run).into_iter().map(|(heading, what)| line(heading, what)),
+            );
             text += &line("reproduce:", &run.reproduce);
         }
         for (scenario, sentence) in &card.not_offered {
@@ -49,34 +51,35 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
 #[must_use]
 pub fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
     let row = |heading: &str, cell: &dyn Fn(&ScoreCard) -> String| {
-        let cells =
-            cards.iter().map(|it| format!("<td><b>{}</b>{}</td>", escape(&it.operator), cell(it)));
-        format!("<tr><th>{}</th>{}</tr>\n", escape(heading), cells.collect::<String>())
+        let cells = cards
+            .iter()
+            .map(|it| format!("<td><b>{}</b>{}</td>", escape_markup(&it.operator), cell(it)));
+        format!("<tr><th>{}</th>{}</tr>\n", escape_markup(heading), cells.collect::<String>())
     };
-    let head = row("", &|card| escape(&card.operator));
+    let head = row("", &|card| escape_markup(&card.operator));
     let headings = ScoreCard::default().summary_rows().into_iter().enumerate();
     let sums: String = headings
-        .map(|(at, (heading, _))| row(heading, &|card| escape(&card.summary_rows()[at].1)))
+        .map(|(at, (heading, _))| row(heading, &|card| escape_markup(&card.summary_rows()[at].1)))
         .collect();
     let scenarios = cards
         .iter()
         .flat_map(|it| it.runs.iter().map(|run| &run.story).chain(it.not_offered.keys()));
     let scenarios: String = BTreeSet::from_iter(scenarios)
         .iter()
-        .map(|story| row(story, &|card| render_cell(card, story)))
+        .map(|story| row(story, &|card| render_scenario_result_cell(card, story)))
         .collect();
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
          name=\"viewport\" content=\"width=device-width\">\n<title>Score \
          cards</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Score \
          cards</h1>\n<p>{}</p>\n<table><thead>{head}</thead>\n{sums}</table>\n<h2>Scenarios</h2>\n<table><thead>{head}</thead>\n{scenarios}</table>\n</body>\n</html>\n",
-        escape(setup_description)
+        escape_markup(setup_description)
     )
 }
 
-fn render_cell(card: &ScoreCard, story: &str) -> String {
+fn render_scenario_result_cell(card: &ScoreCard, story: &str) -> String {
     if let Some(sentence) = card.not_offered.get(story) {
-        return format!("<span class=\"neither\">not offered: {}</span>", escape(sentence));
+        return format!("<span class=\"neither\">not offered: {}</span>", escape_markup(sentence));
     }
     card.runs.iter().filter(|run| run.story == story).map(render_run_details).collect()
 }
@@ -87,15 +90,16 @@ fn render_run_details(run: &ScoredRun) -> String {
         (None, true) => "pass",
         (_, false) => "fail",
     };
-    let found = findings(run)
+    let found = labelled_run_problems(run)
         .into_iter()
-        .map(|(heading, what)| format!("<p>{heading}: {}</p>", escape(what)));
-    let link = run.page.iter().map(|it| format!("<p><a href=\"{}\">the run</a></p>", escape(it)));
+        .map(|(heading, what)| format!("<p>{heading}: {}</p>", escape_markup(what)));
+    let link =
+        run.page.iter().map(|it| format!("<p><a href=\"{}\">the run</a></p>", escape_markup(it)));
     format!(
         "<details><summary class=\"{class}\">{}</summary>{}<code>{}</code></details>",
         summarize_run(run),
         found.chain(link).collect::<String>(),
-        escape(&run.reproduce)
+        escape_markup(&run.reproduce)
     )
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     RunReporter, color::Colorizer, format_elapsed, format_seconds, format_short_duration,
-    progress::Progress, table::format_step_table,
+    progress::ProgressSpinner, table::format_step_table,
 };
 use crate::{
     report::{Report, RunParameters, Verdict, run::RunEvent},
@@ -12,7 +12,7 @@ use crate::{
 /// Prints runs as text on stdout.
 pub struct ConsoleReporter {
     paint: Colorizer,
-    progress: Progress,
+    progress: ProgressSpinner,
     /// Print one line per passing run, for use with many seeds.
     brief: bool,
     /// Print only failures, passing runs with untested faults, and the final verdict.
@@ -23,7 +23,7 @@ impl ConsoleReporter {
     /// Creates a reporter. With `brief`, it prints one line per passing run.
     #[must_use]
     pub fn new(brief: bool) -> Self {
-        let (paint, progress) = (Colorizer::for_stdout(), Progress::on_stderr());
+        let (paint, progress) = (Colorizer::for_stdout(), ProgressSpinner::on_stderr());
         Self { paint, progress, brief, quiet: false }
     }
 
@@ -84,7 +84,7 @@ impl RunReporter for ConsoleReporter {
         if self.brief && report.verdict == Verdict::Pass {
             let (seed, verdict) = (report.subject.seed, self.verdict_line(report));
             self.print_line(&format!("seed {seed:<6}  {verdict}"));
-            self.print_untested(report);
+            self.print_untested_reasons(report);
             return;
         }
         if self.brief {
@@ -105,11 +105,11 @@ impl RunReporter for ConsoleReporter {
         if let Some(clients) = traffic_summary(report) {
             self.print_line(&clients);
         }
-        self.print_untested(report);
+        self.print_untested_reasons(report);
         if let Some(reason) = &report.reason {
             self.print_line(&self.paint.red(&format!("why: {reason}")));
         }
-        for line in report.explanation() {
+        for line in report.failure_explanation() {
             self.print_line(&line);
         }
         self.print_line(&self.verdict_line(report));
@@ -129,7 +129,10 @@ impl RunReporter for ConsoleReporter {
             let why = report.reason.as_deref().unwrap_or_default();
             self.print_line(&format!("{scenario}, seed {seed}: {}: {why}", report.verdict));
             if self.quiet {
-                report.explanation().iter().for_each(|line| self.print_line(&format!("  {line}")));
+                report
+                    .failure_explanation()
+                    .iter()
+                    .for_each(|line| self.print_line(&format!("  {line}")));
             }
             self.print_line(&format!("  reproduce: {reproduce}"));
         }
@@ -146,7 +149,7 @@ impl RunReporter for ConsoleReporter {
 }
 
 impl ConsoleReporter {
-    fn print_untested(&mut self, report: &Report) {
+    fn print_untested_reasons(&mut self, report: &Report) {
         for line in report.untested_reasons() {
             self.print_line(&self.paint.red(&line));
         }

@@ -4,7 +4,7 @@
 use super::{
     campaign::{CampaignResult, findings},
     format_elapsed,
-    markup::escape,
+    markup::escape_markup,
 };
 use crate::report::{Report, Verdict};
 
@@ -31,19 +31,19 @@ pub(crate) fn render_campaign_html(
     for failure in campaign.failures() {
         let name = render_link(&failure.name, failure.seed.and_then(&link).as_deref());
         let lines = std::iter::once(&failure.reason).chain(&failure.details);
-        let lines: Vec<String> = lines.map(|line| escape(line)).collect();
+        let lines: Vec<String> = lines.map(|line| escape_markup(line)).collect();
         html += &format!(
             "<tr class=\"failed\"><td>{}</td><td>{name}<br>{}<br><code>{}</code></td><td></td></tr>\n",
-            escape(&failure.verdict),
+            escape_markup(&failure.verdict),
             lines.join("<br>"),
-            escape(&failure.reproduce),
+            escape_markup(&failure.reproduce),
         );
     }
     html.push_str("</table>\n<ul>\n");
     let known = campaign.known.iter().map(findings::format_known_cause);
     let coverage = findings::coverage_lines(campaign.tally);
-    let notes = campaign.problems().into_iter().chain(known).chain(coverage);
-    html.extend(notes.map(|note| format!("<li>{}</li>\n", escape(&note))));
+    let notes = campaign.campaign_level_errors().into_iter().chain(known).chain(coverage);
+    html.extend(notes.map(|note| format!("<li>{}</li>\n", escape_markup(&note))));
     html + "</ul>\n</body>\n</html>\n"
 }
 
@@ -60,8 +60,8 @@ fn render_header(title: &str, passed: bool) -> String {
 
 fn render_link(name: &str, page: Option<&str>) -> String {
     match page {
-        Some(page) => format!("<a href=\"{}\">{}</a>", escape(page), escape(name)),
-        None => escape(name),
+        Some(page) => format!("<a href=\"{}\">{}</a>", escape_markup(page), escape_markup(name)),
+        None => escape_markup(name),
     }
 }
 
@@ -69,7 +69,11 @@ fn write_row(html: &mut String, report: &Report, page: Option<&str>) {
     let subject = &report.subject;
     let name = render_link(&format!("{}, seed {}", subject.scenario, subject.seed), page);
     let why = report.reason.as_ref().map_or(String::new(), |reason| {
-        format!("<br>{}<br><code>{}</code>", escape(reason), escape(&subject.reproduce))
+        format!(
+            "<br>{}<br><code>{}</code>",
+            escape_markup(reason),
+            escape_markup(&subject.reproduce)
+        )
     });
     *html += &format!(
         "<tr class=\"{}\"><td>{}</td><td>{name}{why}</td><td>{}</td></tr>\n",

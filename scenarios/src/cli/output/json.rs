@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{RunReporter, format_seconds, progress::Progress};
+use super::{RunReporter, format_seconds, progress::ProgressSpinner};
 use crate::{
     report::{Report, RunParameters, Verdict, run::RunEvent},
     scenario::Scenario,
@@ -10,12 +10,12 @@ use crate::{
 
 /// Shows only progress, on stderr. The caller prints [`render_json`] at the end.
 pub struct ProgressReporter {
-    progress: Progress,
+    progress: ProgressSpinner,
 }
 
 impl Default for ProgressReporter {
     fn default() -> Self {
-        Self { progress: Progress::on_stderr() }
+        Self { progress: ProgressSpinner::on_stderr() }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Invariants: a run that did not pass has exactly one failure, even if no step failed.
 
-use super::markup::escape;
+use super::markup::escape_markup;
 use crate::report::{Report, RunParameters, Verdict};
 
 #[must_use]
@@ -18,19 +18,19 @@ pub fn render_xml(runs: &[Report]) -> String {
 fn write_test_suite(xml: &mut String, run: &Report) {
     let subject = &run.subject;
     let RunParameters { scenario, world, seed, etcd_version, .. } = subject;
-    let name = escape(&format!("{scenario} ({world}, seed {seed}, etcd {etcd_version})"));
+    let name = escape_markup(&format!("{scenario} ({world}, seed {seed}, etcd {etcd_version})"));
     let mut cases = String::new();
     let mut verdict = (run.verdict != Verdict::Pass).then(|| {
         let reason = run.reason.as_deref().unwrap_or("unknown reason");
         let mut lines = vec![format!("{}: {reason}", run.verdict)];
-        lines.extend(run.explanation());
+        lines.extend(run.failure_explanation());
         lines.push(format!("reproduce: {}", subject.reproduce));
         lines.join("\n")
     });
     let skipped = run.known.as_ref().map(|known| {
         let why = verdict.take().unwrap_or_default();
-        let head = escape(&format!("known to fail: {known}"));
-        format!("      <skipped message=\"{head}\">{}</skipped>\n", escape(&why))
+        let head = escape_markup(&format!("known to fail: {known}"));
+        format!("      <skipped message=\"{head}\">{}</skipped>\n", escape_markup(&why))
     });
     let failures = usize::from(verdict.is_some());
     for step in &run.steps {
@@ -41,7 +41,7 @@ fn write_test_suite(xml: &mut String, run: &Report) {
     }
     match skipped {
         Some(skipped) => {
-            let class = escape(&subject.scenario);
+            let class = escape_markup(&subject.scenario);
             let head =
                 format!("    <testcase classname=\"{class}\" name=\"verdict\" time=\"0.000\">");
             cases += &format!("{head}\n{skipped}    </testcase>\n");
@@ -50,7 +50,8 @@ fn write_test_suite(xml: &mut String, run: &Report) {
     }
     let not_tested = run.untested_reasons();
     if !not_tested.is_empty() {
-        cases += &format!("    <system-out>{}</system-out>\n", escape(&not_tested.join("\n")));
+        cases +=
+            &format!("    <system-out>{}</system-out>\n", escape_markup(&not_tested.join("\n")));
     }
     let tests = run.steps.len() + 1;
     let time = run.wall.as_secs_f64();
@@ -66,12 +67,13 @@ pub(super) fn write_test_case(
     time: f64,
     failed: Option<&str>,
 ) {
-    let (class, name) = (escape(class), escape(name));
+    let (class, name) = (escape_markup(class), escape_markup(name));
     let head = format!("    <testcase classname=\"{class}\" name=\"{name}\" time=\"{time:.3}\"");
     *xml += &match failed {
         None => format!("{head}/>\n"),
         Some(why) => {
-            let (first, all) = (escape(why.lines().next().unwrap_or_default()), escape(why));
+            let (first, all) =
+                (escape_markup(why.lines().next().unwrap_or_default()), escape_markup(why));
             format!(
                 "{head}>\n      <failure message=\"{first}\">{all}</failure>\n    </testcase>\n"
             )
@@ -89,7 +91,7 @@ mod tests {
             verdict: Verdict::Safety,
             reason: Some("a < b & \"c\"".to_owned()),
             said: vec!["status: Ready=False: InvalidSpec: why".to_owned()],
-            ..Report::sample()
+            ..Report::example_for_tests()
         };
         let xml = render_xml(&[run]);
         assert!(xml.contains("tests=\"1\" failures=\"1\""), "{xml}");
@@ -100,7 +102,8 @@ mod tests {
 
     #[test]
     fn an_undecided_run_is_a_failure() {
-        let xml = render_xml(&[Report { verdict: Verdict::Undecided, ..Report::sample() }]);
+        let xml =
+            render_xml(&[Report { verdict: Verdict::Undecided, ..Report::example_for_tests() }]);
         assert!(xml.contains("failures=\"1\"") && xml.contains("message=\"undecided: "), "{xml}");
     }
 }

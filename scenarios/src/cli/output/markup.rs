@@ -1,7 +1,7 @@
 //! Escapes text for XML and HTML.
 
 /// Escapes text for element content and attribute values. Control characters other than newline and tab become `?`.
-pub(super) fn escape(text: &str) -> String {
+pub(super) fn escape_markup(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Write};
 const SPINNER_FRAMES: [char; 10] = ['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
 
 #[derive(Debug)]
-pub struct Progress {
+pub struct ProgressSpinner {
     terminal: bool,
     turn: usize,
     shown: bool,
@@ -14,7 +14,7 @@ pub struct Progress {
 /// The maximum length of the progress text, so that it does not wrap on an 80-column terminal.
 const MAX_TEXT_CHARS: usize = 78;
 
-impl Progress {
+impl ProgressSpinner {
     /// Creates a spinner that is shown only if stderr is a terminal.
     #[must_use]
     pub fn on_stderr() -> Self {
@@ -50,7 +50,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressSpinner {
     fn drop(&mut self) {
         self.clear();
     }

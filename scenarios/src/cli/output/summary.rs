@@ -31,8 +31,10 @@ pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String 
 
 /// Renders the end of a fuzzing campaign's Markdown summary: overall errors, known failures and coverage.
 pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
-    let problems =
-        campaign.problems().into_iter().map(|it| format!("**{}**\n\n", escape_markdown(&it)));
+    let problems = campaign
+        .campaign_level_errors()
+        .into_iter()
+        .map(|it| format!("**{}**\n\n", escape_markdown(&it)));
     let known = campaign.known.iter().map(findings::format_known_cause);
     let items = known.chain(findings::coverage_lines(campaign.tally));
     problems.chain(items.map(|item| format!("- {}\n", escape_markdown(&item)))).collect()
@@ -50,11 +52,11 @@ fn render_failure(failure: &FailureEntry) -> String {
     let [name, verdict, reason] = [name, verdict, reason].map(|it| escape_markdown(it));
     let mut entry = format!("**{name}**: {verdict}: {reason}\n\n");
     entry.extend(details.iter().map(|detail| format!("> {}\n\n", escape_markdown(detail))));
-    entry + &code_block(reproduce)
+    entry + &markdown_code_block(reproduce)
 }
 
 /// Puts `text` on one line in a code fence that is longer than any run of backticks in it.
-fn code_block(text: &str) -> String {
+fn markdown_code_block(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or_default();
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}\n{}\n{fence}\n\n", text.replace(char::is_control, " "))
@@ -98,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
-        let mut found = [7, 8].map(|seed| FuzzFailure::sample(seed, "a <b>\nc"));
+        let mut found = [7, 8].map(|seed| FuzzFailure::example_for_tests(seed, "a <b>\nc"));
         found[0].attempt.explanation = vec!["rule: d".to_owned()];
         let expected = "### 0 of 0 scenarios and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
              a &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \

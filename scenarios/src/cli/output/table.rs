@@ -49,7 +49,8 @@ pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
     );
     let sum = |time: fn(&StepReport) -> Duration| steps.iter().map(time).sum();
     let counted = steps.iter().filter_map(|step| step.calls.as_ref());
-    let calls = counted.fold(None, |sum, calls| Some(add_calls(sum.unwrap_or_default(), calls)));
+    let calls =
+        counted.fold(None, |sum, calls| Some(add_call_counts(sum.unwrap_or_default(), calls)));
     rows.push(row_cells("all", sum(|step| step.took), sum(|step| step.wall), calls.as_ref()));
     let mut widths = [0; 5];
     for row in &rows {
@@ -71,7 +72,7 @@ fn row_cells(
     [title.to_owned(), super::format_elapsed(took), format_short_duration(wall), kubernetes, etcd]
 }
 
-fn add_calls(mut sum: CallCounts, more: &CallCounts) -> CallCounts {
+fn add_call_counts(mut sum: CallCounts, more: &CallCounts) -> CallCounts {
     for (all, part) in [(&mut sum.kubernetes, &more.kubernetes), (&mut sum.etcd, &more.etcd)] {
         for (kind, count) in part {
             *all.entry(kind.clone()).or_default() += count;

@@ -11,7 +11,9 @@ use chaos::{
 };
 use rand::Rng;
 
-use super::{ScenarioGenerator, expect_condition, expect_eventually, push_heal, wait_instruction};
+use super::{
+    ScenarioGenerator, expect_condition, expect_eventually, push_heal_all_faults, wait_instruction,
+};
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Step,
     actions::{
@@ -22,17 +24,17 @@ use crate::scenario::{
             RESTORE_TO_TARGET,
         },
         manual_changes::{
-            COPY_BACKUPS, DELETE_PVCS, FORCE_APPLY_INVALID, FORCE_APPLY_ORIGINAL, REMOVE_POD_QUOTA,
-            SET_POD_QUOTA,
+            DELETE_PVCS, FORCE_APPLY_INVALID, FORCE_APPLY_ORIGINAL, RECREATE_BACKUP_OBJECTS,
+            REMOVE_POD_QUOTA, SET_POD_QUOTA,
         },
     },
-    slot::Value,
+    slot::SlotValue,
     state::RestoreTargetStage,
 };
 
 /// Milliseconds allowed for continuous backup to archive all writes up to the recovery point. Long, because the
 /// kubelet's crash back-off can delay the archiver pod by up to five minutes.
-const ARCHIVE_TIMEOUT_MS: u64 = 900_000;
+const LOG_ARCHIVING_TIMEOUT_MS: u64 = 900_000;
 
 /// Milliseconds to wait for deleted pods to terminate before a quorum recovery. A terminating pod could briefly restore
 /// quorum. The operator would then treat the user's one-time approval as used, without recovering.
@@ -56,20 +58,26 @@ impl ScenarioGenerator {
         let (version, volume) = (self.state.version, self.state.volume);
         let mut instructions = Vec::new();
         if deletes_pvcs {
-            self.push_action(&mut instructions, DELETE_PVCS.once());
+            self.push_action(&mut instructions, DELETE_PVCS.to_instruction());
         } else if self.random.random_bool(0.5) {
-            self.push_action(&mut instructions, FORCE_APPLY_INVALID.once());
+            self.push_action(&mut instructions, FORCE_APPLY_INVALID.to_instruction());
             instructions.extend(wait_instruction(5_000));
-            self.push_action(&mut instructions, UPGRADE.with([Value::Version(version)]));
+            self.push_action(&mut instructions, UPGRADE.with_args([SlotValue::Version(version)]));
         } else {
-            self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL.once());
+            self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL.to_instruction());
             instructions.extend(wait_instruction(5_000));
             // Upgrades and volume expansions cannot be undone, so the user requests them again.
             if self.state.version != version {
-                self.push_action(&mut instructions, UPGRADE.with([Value::Version(version)]));
+                self.push_action(
+                    &mut instructions,
+                    UPGRADE.with_args([SlotValue::Version(version)]),
+                );
             }
             if self.state.volume != volume {
-                self.push_action(&mut instructions, GROW_VOLUMES.with([Value::Number(volume)]));
+                self.push_action(
+                    &mut instructions,
+                    GROW_VOLUMES.with_args([SlotValue::Number(volume)]),
+                );
             }
         }
         instructions.extend(wait_instruction(20_000));
@@ -81,17 +89,17 @@ impl ScenarioGenerator {
     /// faults.
     pub(in crate::fuzz) fn delete_and_restore_step(&mut self) -> Step {
         let mut instructions = self.backup_instructions();
-        self.push_action(&mut instructions, DELETE.once());
+        self.push_action(&mut instructions, DELETE.to_instruction());
         instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
-        instructions.extend(self.draw_faults(2, Duration::from_secs(10), false, false));
-        self.push_action(&mut instructions, CREATE_FROM_BACKUP.once());
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), false, false));
+        self.push_action(&mut instructions, CREATE_FROM_BACKUP.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
         instructions.push(Instruction::Expect(Expectation::BackupReadable));
         if self.random.random_bool(REPEAT_RESTORE_PROBABILITY) {
             // Reapplies the manifest of the first restore, as GitOps would.
-            self.push_action(&mut instructions, DELETE.once());
+            self.push_action(&mut instructions, DELETE.to_instruction());
             instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
-            self.push_action(&mut instructions, RECREATE_FROM_MANIFEST.once());
+            self.push_action(&mut instructions, RECREATE_FROM_MANIFEST.to_instruction());
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
         }
@@ -102,12 +110,12 @@ impl ScenarioGenerator {
     /// bootstrap, because the retained PVCs still hold the old cluster's data.
     pub(in crate::fuzz) fn recreate_with_volumes_step(&mut self) -> Step {
         let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
-        self.push_action(&mut instructions, DELETE.once());
+        self.push_action(&mut instructions, DELETE.to_instruction());
         instructions.extend(expect_eventually(|within| Expectation::OnlyVolumesLeft { within }));
-        instructions.extend(self.draw_faults(2, Duration::from_secs(5), false, false));
-        self.push_action(&mut instructions, CREATE.once());
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(5), false, false));
+        self.push_action(&mut instructions, CREATE.to_instruction());
         self.push_short_wait(&mut instructions);
-        push_heal(&mut instructions);
+        push_heal_all_faults(&mut instructions);
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("EarlierClusterKept"));
@@ -117,15 +125,15 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn in_place_restore_step(&mut self) -> Step {
         let mut instructions = self.backup_instructions();
         if self.random.random_bool(BACKUP_STATUS_LOSS_PROBABILITY) {
-            self.push_action(&mut instructions, COPY_BACKUPS.once());
+            self.push_action(&mut instructions, RECREATE_BACKUP_OBJECTS.to_instruction());
             instructions.extend(expect_eventually(|within| Expectation::BackedUp { within }));
         }
         let again = self.random.random_bool(REPEAT_RESTORE_PROBABILITY);
         for _ in 0..=u32::from(again) {
-            instructions.extend(self.draw_faults(2, Duration::from_secs(15), false, false));
-            self.push_action(&mut instructions, RESTORE_IN_PLACE.once());
+            instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
+            self.push_action(&mut instructions, RESTORE_IN_PLACE.to_instruction());
             instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
-            push_heal(&mut instructions);
+            push_heal_all_faults(&mut instructions);
             instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
@@ -136,21 +144,21 @@ impl ScenarioGenerator {
     /// Generates a step that deletes all keys and then performs a point-in-time recovery under faults.
     pub(in crate::fuzz) fn point_in_time_recovery_step(&mut self) -> Step {
         let mut instructions = Vec::new();
-        self.enable_continuous_backup(&mut instructions);
+        self.push_enable_continuous_backup(&mut instructions);
         instructions.extend(wait_instruction(self.random.random_range(1..=12) * 5_000));
         instructions.extend(self.maybe_partition_member());
-        self.push_action(&mut instructions, RECORD_RESTORE_TARGET.once());
-        instructions.extend(self.draw_faults(2, Duration::from_secs(15), true, false));
+        self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), true, false));
         instructions.extend(wait_instruction(self.random.random_range(3..=24) * 5_000));
-        push_heal(&mut instructions);
-        let stored = Span::from_millis(ARCHIVE_TIMEOUT_MS)
+        push_heal_all_faults(&mut instructions);
+        let stored = Span::from_millis(LOG_ARCHIVING_TIMEOUT_MS)
             .map(|within| Expectation::MomentStored { within });
         instructions.extend(stored.map(Instruction::Expect));
-        instructions.extend(self.draw_faults(1, Duration::from_secs(15), false, false));
+        instructions.extend(self.pick_random_faults(1, Duration::from_secs(15), false, false));
         self.state.moment = Some(RestoreTargetStage::Stored);
-        self.push_action(&mut instructions, RESTORE_TO_TARGET.once());
+        self.push_action(&mut instructions, RESTORE_TO_TARGET.to_instruction());
         instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
-        push_heal(&mut instructions);
+        push_heal_all_faults(&mut instructions);
         instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
         self.push_convergence_checks(&mut instructions, false);
         Step { title: "back to a moment".to_owned(), instructions }
@@ -159,29 +167,32 @@ impl ScenarioGenerator {
     /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. After the quorum recovery, the
     /// backup store holds writes that the cluster has lost, and etcd reuses their revision numbers for new writes.
     pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
-        if !self.can_restore() {
+        if !self.can_test_restore() {
             return vec![self.quorum_loss_step(), self.final_step()];
         }
         let mut instructions = Vec::new();
-        self.enable_continuous_backup(&mut instructions);
+        self.push_enable_continuous_backup(&mut instructions);
         let survivors = self.desired_size() / 2 + 1..self.desired_size();
         instructions
             .extend(survivors.filter_map(|ordinal| self.fault_until_healed("cut off", ordinal)));
         instructions.extend(wait_instruction(3_000));
-        instructions.push(FILL_DATABASE.with([Value::Number(1)]));
-        self.push_action(&mut instructions, RECORD_RESTORE_TARGET.once());
+        instructions.push(FILL_DATABASE.with_args([SlotValue::Number(1)]));
+        self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(wait_instruction(15_000));
         instructions.extend(self.majority_loss_faults());
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
-        push_heal(&mut instructions);
+        push_heal_all_faults(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
         let recovery = Step { title: "a survivor that has fallen behind".to_owned(), instructions };
         vec![recovery, self.point_in_time_recovery_step(), self.final_step()]
     }
 
-    fn enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
+    fn push_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
-            self.push_action(instructions, ENABLE_CONTINUOUS_BACKUP.with([Value::Span(span)]));
+            self.push_action(
+                instructions,
+                ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(span)]),
+            );
             // Only points in time after the first full backup can be restored.
             instructions.extend(expect_status_contains("Continuous"));
         }
@@ -201,16 +212,16 @@ impl ScenarioGenerator {
         let fits = self.random.random_bool(POD_QUOTA_PROBABILITY);
         let mut instructions = if fits { Vec::new() } else { self.maybe_partition_member() };
         // The faults are delayed until the user has read the expected backup contents, which needs a quorum.
-        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         if fits {
-            self.push_action(&mut instructions, SET_POD_QUOTA.once());
+            self.push_action(&mut instructions, SET_POD_QUOTA.to_instruction());
         }
-        self.push_action(&mut instructions, BACK_UP.once());
+        self.push_action(&mut instructions, BACK_UP.to_instruction());
         instructions.extend(wait_instruction(12_000));
         if fits {
-            self.push_action(&mut instructions, REMOVE_POD_QUOTA.once());
+            self.push_action(&mut instructions, REMOVE_POD_QUOTA.to_instruction());
         }
-        push_heal(&mut instructions);
+        push_heal_all_faults(&mut instructions);
         instructions.extend(expect_eventually(|within| Expectation::BackedUp { within }));
         instructions
     }
@@ -227,7 +238,7 @@ impl ScenarioGenerator {
         let lost = Fault::from_name("delete the pod and the volume of");
         let lose = |ordinal| {
             let (trigger, fault) =
-                (FaultTrigger::Now, lost?.hitting(FaultTarget::Ordinal(ordinal)));
+                (FaultTrigger::Now, lost?.with_target(FaultTarget::Ordinal(ordinal)));
             Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
         };
         (0..=self.desired_size() / 2).filter_map(lose).collect()
@@ -235,7 +246,7 @@ impl ScenarioGenerator {
 
     fn push_quorum_recovery(&mut self, instructions: &mut Vec<Instruction>) {
         instructions.extend(expect_status_contains("kubectl annotate"));
-        instructions.push(APPROVE_RECOVERY.once());
+        instructions.push(APPROVE_RECOVERY.to_instruction());
         self.push_convergence_checks(instructions, false);
     }
 
@@ -243,17 +254,17 @@ impl ScenarioGenerator {
     /// then injects faults.
     pub(in crate::fuzz) fn full_database_step(&mut self) -> Step {
         let quota = (self.state.volume * 1024 - 512) / 2;
-        let mut instructions = vec![FILL_DATABASE.with([Value::Number(quota)])];
+        let mut instructions = vec![FILL_DATABASE.with_args([SlotValue::Number(quota)])];
         instructions.extend(wait_instruction(3_000));
         if self.can_expand_volumes() && self.random.random_bool(0.5) {
-            let larger = Value::Number(self.state.volume + 1);
-            self.push_action(&mut instructions, GROW_VOLUMES.with([larger]));
+            let larger = SlotValue::Number(self.state.volume + 1);
+            self.push_action(&mut instructions, GROW_VOLUMES.with_args([larger]));
         } else {
-            instructions.push(DELETE_FILLER_DATA.once());
+            instructions.push(DELETE_FILLER_DATA.to_instruction());
         }
         // Lets the request finish before faults start; a real client would retry it.
         instructions.extend(wait_instruction(1_000));
-        instructions.extend(self.draw_faults(2, Duration::from_secs(15), true, false));
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), true, false));
         self.push_convergence_checks(&mut instructions, true);
         instructions.extend(expect_condition(Condition::Available));
         Step { title: "the database is full".to_owned(), instructions }

@@ -10,7 +10,7 @@ use crate::scenario::{
     actions::cluster::{
         GROW_VOLUMES, LIMIT_MEMORY, SCALE, UPGRADE, USE_MISSING_IMAGE, USE_VALID_IMAGE,
     },
-    slot::Value,
+    slot::SlotValue,
 };
 
 impl ScenarioGenerator {
@@ -22,21 +22,21 @@ impl ScenarioGenerator {
     pub(super) fn push_random_edit(&mut self, edits: &mut Vec<Instruction>) {
         match self.random.random_range(0..4) {
             0 => {
-                let limit = Value::Number(256 << self.random.random_range(0..3));
-                self.push_action(edits, LIMIT_MEMORY.with([limit]));
+                let limit = SlotValue::Number(256 << self.random.random_range(0..3));
+                self.push_action(edits, LIMIT_MEMORY.with_args([limit]));
             }
             1 if self.can_expand_volumes() => self.push_volume_expansion(edits),
             2 if self.can_upgrade() => self.push_version_change(edits),
             _ => {
-                edits.push(USE_MISSING_IMAGE.once());
+                edits.push(USE_MISSING_IMAGE.to_instruction());
                 self.push_short_wait(edits);
-                self.push_action(edits, USE_VALID_IMAGE.once());
+                self.push_action(edits, USE_VALID_IMAGE.to_instruction());
             }
         }
     }
 
     pub(super) fn push_volume_expansion(&mut self, edits: &mut Vec<Instruction>) {
-        self.push_action(edits, GROW_VOLUMES.with([Value::Number(self.state.volume + 1)]));
+        self.push_action(edits, GROW_VOLUMES.with_args([SlotValue::Number(self.state.volume + 1)]));
     }
 
     fn can_upgrade(&self) -> bool {
@@ -51,7 +51,7 @@ impl ScenarioGenerator {
         let next = newer.filter(|_| !self.random.random_bool(0.3)).or(older).or(newer);
         let version = next.copied().unwrap_or(version);
         self.runs_version = false;
-        self.push_action(edits, UPGRADE.with([Value::Version(version)]));
+        self.push_action(edits, UPGRADE.with_args([SlotValue::Version(version)]));
     }
 
     pub(super) fn push_random_scale(&mut self, edits: &mut Vec<Instruction>) {
@@ -59,7 +59,7 @@ impl ScenarioGenerator {
         let may_be = |it: &u32| *it != self.desired_size() && *it >= self.fewest;
         let candidates: Vec<u32> = sizes.into_iter().filter(may_be).collect();
         if let Some(size) = candidates.choose(&mut self.random) {
-            self.push_action(edits, SCALE.with([Value::Number(*size)]));
+            self.push_action(edits, SCALE.with_args([SlotValue::Number(*size)]));
         }
     }
 }

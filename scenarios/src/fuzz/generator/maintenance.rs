@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use chaos::invariants::pause_is_respected::IN_FLIGHT_GRACE_PERIOD;
+use chaos::invariants::pause_is_respected::PAUSE_GRACE_PERIOD;
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator, disasters::expect_status_contains, expect_eventually, push_heal,
+    ScenarioGenerator, disasters::expect_status_contains, expect_eventually, push_heal_all_faults,
     wait_instruction,
 };
 use crate::scenario::{
@@ -19,7 +19,7 @@ use crate::scenario::{
         maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESUME},
         manual_changes::DELETE_CA_SECRET,
     },
-    slot::Value,
+    slot::SlotValue,
 };
 
 /// Wait after starting a CA rotation, in milliseconds, so that faults hit the members' restart with new certificates.
@@ -37,25 +37,25 @@ const POD_NOT_READY_DELAY_MS: u64 = 60_000;
 impl ScenarioGenerator {
     /// Generates a step that pauses the cluster, injects faults, changes `spec.size`, and then resumes.
     pub(in crate::fuzz) fn paused_cluster_step(&mut self) -> Step {
-        let mut instructions = vec![PAUSE.once()];
+        let mut instructions = vec![PAUSE.to_instruction()];
         instructions.extend(wait_for_in_flight_work());
-        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_random_scale(&mut instructions);
         instructions.extend(self.random_wait());
-        instructions.push(RESUME.once());
+        instructions.push(RESUME.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
         Step { title: "paused".to_owned(), instructions }
     }
 
     /// Generates a step in which a spec edit's restarts wait for the user's approval, and then roll out under faults.
     pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
-        let mut instructions = vec![REQUIRE_RESTART_APPROVAL.once()];
+        let mut instructions = vec![REQUIRE_RESTART_APPROVAL.to_instruction()];
         instructions.extend(wait_for_in_flight_work());
         // No other edit uses this value, so it always changes the spec.
-        instructions.push(LIMIT_MEMORY.with([Value::Number(768)]));
+        instructions.push(LIMIT_MEMORY.with_args([SlotValue::Number(768)]));
         instructions.extend(self.random_wait());
-        instructions.push(APPROVE_RESTARTS.once());
-        instructions.extend(self.draw_faults(2, Duration::from_secs(10), true, false));
+        instructions.push(APPROVE_RESTARTS.to_instruction());
+        instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_convergence_checks(&mut instructions, true);
         Step { title: "restarts wait".to_owned(), instructions }
     }
@@ -68,7 +68,7 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
         let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
-        self.push_action(&mut instructions, LIMIT_MEMORY.with([Value::Number(768)]));
+        self.push_action(&mut instructions, LIMIT_MEMORY.with_args([SlotValue::Number(768)]));
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("DisruptionBudgetSpent"));
@@ -78,17 +78,17 @@ impl ScenarioGenerator {
     /// Generates a step that rotates the CA under faults, as after a key leak. Members keep restarting afterwards, so
     /// only the final step may follow.
     pub(in crate::fuzz) fn ca_rotation_step(&mut self) -> Step {
-        let mut instructions = self.draw_faults(2, Duration::from_secs(20), true, false);
-        self.push_action(&mut instructions, DELETE_CA_SECRET.once());
+        let mut instructions = self.pick_random_faults(2, Duration::from_secs(20), true, false);
+        self.push_action(&mut instructions, DELETE_CA_SECRET.to_instruction());
         instructions.extend(self.random_wait());
-        push_heal(&mut instructions);
+        push_heal_all_faults(&mut instructions);
         let forgets =
             self.random.random_bool(OLD_CA_REMOVAL_PROBABILITY).then_some(OLD_CA_REMOVAL_DELAY_MS);
         for soon in [NEW_CA_RESTART_DELAY_MS].into_iter().chain(forgets) {
             instructions.extend(wait_instruction(soon));
-            instructions.extend(self.draw_faults(2, Duration::from_secs(40), true, false));
+            instructions.extend(self.pick_random_faults(2, Duration::from_secs(40), true, false));
             instructions.extend(wait_instruction(40_000));
-            push_heal(&mut instructions);
+            push_heal_all_faults(&mut instructions);
         }
         let count = self.desired_size();
         instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
@@ -101,5 +101,5 @@ impl ScenarioGenerator {
 }
 
 fn wait_for_in_flight_work() -> Option<Instruction> {
-    wait_instruction((IN_FLIGHT_GRACE_PERIOD.as_secs() + 1) * 1_000)
+    wait_instruction((PAUSE_GRACE_PERIOD.as_secs() + 1) * 1_000)
 }

@@ -19,7 +19,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, SizeChange};
+use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, ResizeDirection};
 use super::swarm::FaultGenerator;
 use crate::scenario::{
     Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
@@ -27,14 +27,14 @@ use crate::scenario::{
         cluster::{CREATE, DELETE, SCALE},
         data::FILL_DATABASE,
     },
-    slot::Value,
+    slot::SlotValue,
     state::ScenarioState,
 };
 
 /// Milliseconds allowed for the cluster to reach its desired state after all faults are healed.
 pub(super) const CONVERGE_TIMEOUT_MS: u64 = 300_000;
 /// Milliseconds for which a converged cluster must stay unchanged.
-const STABLE_PERIOD_MS: u64 = 20_000;
+const REQUIRED_STABLE_PERIOD_MS: u64 = 20_000;
 
 /// The largest volume in generated scenarios, in GiB. Copying a full one must fit in [`CONVERGE_TIMEOUT_MS`].
 const MAX_VOLUME_GIB: u32 = 5;
@@ -47,7 +47,7 @@ pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
 pub struct ScenarioGenerator {
     /// Whether the step being generated adds or removes members. Used to pick faults whose triggers will fire.
-    resizes: SizeChange,
+    resizes: ResizeDirection,
     random: SmallRng,
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
@@ -81,9 +81,9 @@ impl ScenarioGenerator {
     pub fn new(random: SmallRng, swarm: FaultGenerator, cluster: &Cluster) -> Self {
         let mut state = ScenarioState::new(cluster, false, &[]);
         // Every generated step assumes that the cluster exists or is being created.
-        let _ = state.apply_instruction(&CREATE.once());
+        let _ = state.apply_instruction(&CREATE.to_instruction());
         Self {
-            resizes: SizeChange::default(),
+            resizes: ResizeDirection::default(),
             random,
             swarm,
             state,
@@ -132,12 +132,12 @@ impl ScenarioGenerator {
 
     pub(super) fn creation_step(&mut self) -> Step {
         let count = self.random.random_range(0..=2);
-        let mut instructions = self.draw_faults(count, Duration::from_secs(8), false, false);
-        instructions.push(CREATE.once());
+        let mut instructions = self.pick_random_faults(count, Duration::from_secs(8), false, false);
+        instructions.push(CREATE.to_instruction());
         self.push_convergence_checks(&mut instructions, count > 0);
         if self.fills && self.desired_size() > 0 {
             let mebibytes = self.random.random_range(1..=10) * 200;
-            instructions.push(FILL_DATABASE.with([Value::Number(mebibytes)]));
+            instructions.push(FILL_DATABASE.with_args([SlotValue::Number(mebibytes)]));
         }
         Step { title: "create".to_owned(), instructions }
     }
@@ -164,17 +164,19 @@ impl ScenarioGenerator {
             _ => None,
         });
         let least = sizes.clone().chain([before]).min().unwrap_or(0);
-        self.resizes = SizeChange { grows: sizes.max() > Some(before), shrinks: least < before };
+        self.resizes =
+            ResizeDirection { grows: sizes.max() > Some(before), shrinks: least < before };
         let count = self.random.random_range(1..=4);
-        let mut instructions = self.draw_faults(count, Duration::from_secs(20), true, least >= 3);
-        self.resizes = SizeChange::default();
+        let mut instructions =
+            self.pick_random_faults(count, Duration::from_secs(20), true, least >= 3);
+        self.resizes = ResizeDirection::default();
         instructions.extend(edits);
         self.push_convergence_checks(&mut instructions, true);
         Step { title: format!("change {number}"), instructions }
     }
 
     pub(super) fn can_restore_in_place(&self) -> bool {
-        self.goes_back && self.can_restore()
+        self.goes_back && self.can_test_restore()
     }
 
     /// Whether a generated step may fill the database to its quota. Needs etcd 3.5.23 or later, because the operator
@@ -191,7 +193,7 @@ impl ScenarioGenerator {
         self.volumes_grow && self.state.volume < MAX_VOLUME_GIB
     }
 
-    pub(super) fn can_restore(&self) -> bool {
+    pub(super) fn can_test_restore(&self) -> bool {
         let has_data = self.desired_size() > 0 && !self.node_gone;
         // A nearly full volume has no room for the restored copy.
         has_data && !self.fills && !self.fills_up && self.volumes == VolumeTopology::Everywhere
@@ -208,13 +210,13 @@ impl ScenarioGenerator {
         }
         // A quorum recovery retains the PVCs of the other members, even after the cluster is deleted.
         if self.random.random_bool(0.3) && !self.loses_quorum && !self.has_moved {
-            let faults = self.draw_faults(1, Duration::from_secs(3), false, false);
+            let faults = self.pick_random_faults(1, Duration::from_secs(3), false, false);
             let has_faults = !faults.is_empty();
             instructions.extend(faults);
-            self.push_action(&mut instructions, DELETE.once());
+            self.push_action(&mut instructions, DELETE.to_instruction());
             if has_faults {
                 instructions.extend(wait_instruction(10_000));
-                push_heal(&mut instructions);
+                push_heal_all_faults(&mut instructions);
             }
             instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
         }
@@ -237,7 +239,7 @@ impl ScenarioGenerator {
 
     /// Picks up to `count` random faults, each delayed by at most `within`. Faults that hit a member are picked only if
     /// `may_target_members` is true. At most one fault destroys data, and only if `may_lose_data` is true.
-    fn draw_faults(
+    fn pick_random_faults(
         &mut self,
         count: usize,
         within: Duration,
@@ -273,8 +275,8 @@ impl ScenarioGenerator {
     /// Returns an instruction that injects fault `kind` into member `ordinal` until healed; `None` if `kind` is
     /// disabled. The fault is delayed by 1 ms: unlike an immediate fault, a delayed one tolerates a missing pod.
     fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
-        let fault = self.swarm.allowed_kind(kind)?.hitting(FaultTarget::Ordinal(ordinal));
-        let fault = fault.lasting(Span::from_millis(1_200_000)?);
+        let fault = self.swarm.allowed_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
+        let fault = fault.with_duration(Span::from_millis(1_200_000)?);
         let trigger = FaultTrigger::In(Span::from_millis(1)?);
         Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
     }
@@ -283,7 +285,7 @@ impl ScenarioGenerator {
         if has_faults {
             let time = self.random.random_range(3..=25);
             instructions.extend(wait_instruction(time * 1_000));
-            push_heal(instructions);
+            push_heal_all_faults(instructions);
         }
         let count = self.desired_size();
         // The stability check is slow, so only some steps include it.
@@ -294,7 +296,7 @@ impl ScenarioGenerator {
         }
         self.runs_version |= count > 0;
         instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
-        if let Some(lasting) = Span::from_millis(STABLE_PERIOD_MS).filter(|_| stays) {
+        if let Some(lasting) = Span::from_millis(REQUIRED_STABLE_PERIOD_MS).filter(|_| stays) {
             instructions.push(Instruction::Expect(Expectation::Stays { count, lasting }));
         }
     }
@@ -309,7 +311,7 @@ fn expect_condition(kind: Condition) -> Option<Instruction> {
 }
 
 /// Appends a `heal everything` instruction, after a wait that lets delayed faults fire. Healing would cancel them.
-fn push_heal(instructions: &mut Vec<Instruction>) {
+fn push_heal_all_faults(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);
     let mut left = Duration::ZERO;

@@ -3,27 +3,27 @@
 
 use chaos::{
     faults::ScheduledFault,
-    targeting::{FaultTrigger, OperatorCall, TriggerSituation},
+    targeting::{AwaitedClusterState, FaultTrigger, OperatorCall},
 };
 
 /// The chance of keeping a fault whose trigger is not expected to occur. A repair or restore may still trigger it.
 pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct SizeChange {
+pub(super) struct ResizeDirection {
     pub(super) grows: bool,
     pub(super) shrinks: bool,
 }
 
-impl SizeChange {
+impl ResizeDirection {
     /// Whether resizing the cluster this way makes `scheduled` fire, by causing the state or call that it waits for.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
-            FaultTrigger::When(TriggerSituation::Learner | TriggerSituation::Unstarted) => {
+            FaultTrigger::When(AwaitedClusterState::Learner | AwaitedClusterState::Unstarted) => {
                 self.grows
             }
-            FaultTrigger::When(TriggerSituation::PodGoing) => self.shrinks,
-            FaultTrigger::When(TriggerSituation::NoLeader) => false,
+            FaultTrigger::When(AwaitedClusterState::PodGoing) => self.shrinks,
+            FaultTrigger::When(AwaitedClusterState::NoLeader) => false,
             FaultTrigger::Now | FaultTrigger::In(_) | FaultTrigger::Every(..) => true,
         };
         let has_call = scheduled.fault.trigger_call().is_none_or(|(_, call)| match call {
@@ -49,8 +49,8 @@ mod tests {
     fn only_a_step_that_grows_the_cluster_has_a_learner() {
         let fault = Fault::from_name("kill").expect("a kind of fault");
         let scheduled =
-            ScheduledFault { trigger: FaultTrigger::When(TriggerSituation::Learner), fault };
-        assert!(SizeChange { grows: true, shrinks: false }.will_trigger(&scheduled));
-        assert!(!SizeChange { grows: false, shrinks: true }.will_trigger(&scheduled));
+            ScheduledFault { trigger: FaultTrigger::When(AwaitedClusterState::Learner), fault };
+        assert!(ResizeDirection { grows: true, shrinks: false }.will_trigger(&scheduled));
+        assert!(!ResizeDirection { grows: false, shrinks: true }.will_trigger(&scheduled));
     }
 }

@@ -9,7 +9,7 @@ use simulator::determinism::Seed;
 use crate::scenario::{Environment, Span};
 
 /// Draws the simulated environment for a seed. Each setting uses its own random stream.
-pub(crate) fn draw(seed: Seed) -> Environment {
+pub(crate) fn random_environment(seed: Seed) -> Environment {
     let seed = seed.derive("environment");
     let span = |dimension, millis: &[u64]| {
         choose_or_none(seed, dimension, millis).and_then(Span::from_millis)
@@ -65,7 +65,7 @@ mod tests {
     fn a_drawn_environment_prints_and_parses_back() {
         let mut scenario = parse(&format!("{CLUSTER}{STEP}")).expect("a scenario");
         for seed in 0..50 {
-            scenario.surroundings.environment = draw(Seed(seed));
+            scenario.surroundings.environment = random_environment(Seed(seed));
             assert_eq!(parse(&scenario.to_string()).as_ref(), Ok(&scenario));
         }
     }
@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn taints_vary_in_one_seed_in_six_and_the_other_dimensions_in_half() {
-        let mut settings: Vec<_> = (0..400).flat_map(|seed| draw(Seed(seed)).settings()).collect();
+        let mut settings: Vec<_> =
+            (0..400).flat_map(|seed| random_environment(Seed(seed)).settings()).collect();
         let mut counts = Vec::new();
         while let Some(kind) = settings.first().map(discriminant) {
             counts.push(settings.extract_if(.., |it| discriminant(it) == kind).count());

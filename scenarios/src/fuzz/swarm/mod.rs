@@ -13,7 +13,7 @@ use std::time::Duration;
 use chaos::{
     Span,
     faults::{Fault, ScheduledFault},
-    targeting::{FaultTarget, FaultTrigger, OperatorCall, TargetRole, TriggerSituation},
+    targeting::{AwaitedClusterState, FaultTarget, FaultTrigger, OperatorCall, TargetRole},
 };
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
@@ -61,7 +61,7 @@ impl FaultGenerator {
     /// Returns the fault kind with this name, or `None` if the campaign excludes it.
     #[must_use]
     pub fn allowed_kind(&self, name: &str) -> Option<Fault> {
-        self.allowed.iter().copied().find(|it| it.kind() == name)
+        self.allowed.iter().copied().find(|it| it.kind_name() == name)
     }
 
     /// Returns true with the given probability. Uses the random number generator for faults, so that calling it does
@@ -77,14 +77,14 @@ impl FaultGenerator {
         let target = self.draw_target();
         let lasts =
             draw_log_uniform(&mut self.random, Duration::from_millis(500), MAX_FAULT_DURATION)?;
-        let mut fault = kind.hitting(target).lasting(lasts);
+        let mut fault = kind.with_target(target).with_duration(lasts);
         if fault.trigger_call().is_some() {
             let (_, call) = *OperatorCall::ALL.choose(&mut self.random)?;
             let last = if call == OperatorCall::Write { 12 } else { 2 };
-            fault = fault.at(self.random.random_range(1..=last), call);
+            fault = fault.with_trigger_call(self.random.random_range(1..=last), call);
         }
         let trigger = if self.random.random_bool(0.25) {
-            let (_, situation) = *TriggerSituation::ALL.choose(&mut self.random)?;
+            let (_, situation) = *AwaitedClusterState::ALL.choose(&mut self.random)?;
             FaultTrigger::When(situation)
         } else {
             FaultTrigger::In(draw_log_uniform(&mut self.random, Duration::from_millis(1), within)?)
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     fn draw_faults(seed: u64, count: usize) -> Vec<ScheduledFault> {
-        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::one_of_each_kind());
         (0..count).filter_map(|_| swarm.draw_scheduled_fault(Duration::from_secs(30))).collect()
     }
 
@@ -140,10 +140,11 @@ mod tests {
 
     #[test]
     fn over_many_seeds_every_kind_is_drawn_and_each_seed_leaves_some_out() {
-        let kinds =
-            |seed: u64| BTreeSet::from_iter(draw_faults(seed, 60).iter().map(|it| it.fault.kind()));
+        let kinds = |seed: u64| {
+            BTreeSet::from_iter(draw_faults(seed, 60).iter().map(|it| it.fault.kind_name()))
+        };
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
-        let drawn = Fault::kinds()
+        let drawn = Fault::one_of_each_kind()
             .into_iter()
             .filter(|kind| kind.definition().is_drawn && kind.definition().odds > 0.0);
         assert_eq!(all.len(), drawn.count());

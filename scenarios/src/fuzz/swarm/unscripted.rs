@@ -24,7 +24,7 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
 /// The probability of enabling a fault kind whose `odds` are 0. Only unscripted scenarios use such kinds.
-const ZERO_ODDS_FAULT_PROBABILITY: f64 = 0.5;
+const DEFAULT_FAULT_KIND_PROBABILITY: f64 = 0.5;
 
 /// Draws faults for an unscripted scenario. Holds the enabled fault kinds and a random number generator.
 pub(super) struct UnscriptedFaults {
@@ -38,7 +38,7 @@ impl UnscriptedFaults {
         let mut kinds = allowed.to_vec();
         kinds.retain(|kind| {
             let odds = kind.definition().odds;
-            random.random_bool(if odds > 0.0 { odds } else { ZERO_ODDS_FAULT_PROBABILITY })
+            random.random_bool(if odds > 0.0 { odds } else { DEFAULT_FAULT_KIND_PROBABILITY })
         });
         if kinds.is_empty() {
             kinds.extend(allowed.choose(&mut random));
@@ -52,11 +52,12 @@ impl UnscriptedFaults {
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
             self.kinds.retain(|other| *other != kind);
         }
-        let mut fault = kind.hitting(self.draw_target(&kind)?).lasting(self.draw_duration(&kind)?);
+        let mut fault =
+            kind.with_target(self.draw_target(&kind)?).with_duration(self.draw_duration(&kind)?);
         if fault.peer().is_some() {
             fault = fault.with_peer(FaultTarget::Any);
         }
-        if fault.factor().is_some() {
+        if fault.traffic_factor().is_some() {
             fault = fault.with_factor(self.random.random_range(2..=10));
         }
         if fault.delay().is_some() {
@@ -65,8 +66,8 @@ impl UnscriptedFaults {
         }
         // Prefer the generic write trigger, the only call that the operator is certain to make.
         Some(match self.random.random_bool(0.8) {
-            true => fault.at(self.random.random_range(1..=8), OperatorCall::Write),
-            false => fault.at(1, OperatorCall::ALL.choose(&mut self.random)?.1),
+            true => fault.with_trigger_call(self.random.random_range(1..=8), OperatorCall::Write),
+            false => fault.with_trigger_call(1, OperatorCall::ALL.choose(&mut self.random)?.1),
         })
     }
 
@@ -82,8 +83,9 @@ impl UnscriptedFaults {
         let definition = kind.definition();
         let removes_nodes = definition.place == FaultLocation::Node && definition.destroys_data;
         let hits_one = kind.peer().is_some() || definition.damage.is_some() || removes_nodes;
-        let possible =
-            WEIGHTED_TARGETS.into_iter().filter(|(target, _)| !(hits_one && target.is_group()));
+        let possible = WEIGHTED_TARGETS
+            .into_iter()
+            .filter(|(target, _)| !(hits_one && target.selects_multiple_members()));
         let weighted: Vec<FaultTarget> =
             possible.flat_map(|(target, weight)| std::iter::repeat_n(target, weight)).collect();
         weighted.choose(&mut self.random).copied()
@@ -118,14 +120,15 @@ mod tests {
     };
 
     fn draw_faults(seed: u64) -> Vec<Fault> {
-        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::kinds());
+        let mut swarm = FaultGenerator::new(Seed(seed), &Fault::one_of_each_kind());
         (0..30).filter_map(|_| swarm.draw_unscripted_fault()).collect()
     }
 
     #[test]
     fn every_kind_is_drawn_and_parses_back_for_a_cluster_of_one() {
         let mut kinds = BTreeSet::new();
-        let is_new = |it: &Fault| kinds.insert((it.kind(), it.definition().words, it.target()));
+        let is_new =
+            |it: &Fault| kinds.insert((it.kind_name(), it.definition().words, it.target()));
         for fault in (0..100).flat_map(draw_faults).filter(is_new) {
             let text = format!(
                 "cluster demo: size 1, version 3.6.16\n\
@@ -139,7 +142,7 @@ mod tests {
             assert_eq!(read.fault, fault);
         }
         let rows: BTreeSet<_> = kinds.iter().map(|(_, words, _)| words).collect();
-        assert_eq!(rows.len(), Fault::kinds().len());
+        assert_eq!(rows.len(), Fault::one_of_each_kind().len());
     }
 
     #[test]

@@ -5,11 +5,11 @@ use rand::Rng;
 
 use super::{UnscriptedGenerator, span_from_secs};
 use crate::{
-    inputs::TABLE,
+    inputs::INPUT_TABLE,
     scenario::{
         Action, Expectation, Instruction, Oracle, Span,
         actions::{generic, manual_changes::REMOVE_POD_QUOTA},
-        slot::Value,
+        slot::SlotValue,
     },
 };
 
@@ -18,22 +18,24 @@ use crate::{
 const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 
 /// Seconds allowed for a backup, or for a new cluster to start.
-const START_TIMEOUT_SECS: u64 = 6 * 60;
+const BACKUP_OR_STARTUP_TIMEOUT_SECS: u64 = 6 * 60;
 
 impl UnscriptedGenerator {
     /// Appends the steps that let the cluster recover (heal faults, remove blocking annotations and quotas) and expect
     /// it to. These steps do not approve maintenance, because the operator must make repairs without approval.
     pub(super) fn push_recovery_phase(&mut self) {
-        self.push(Instruction::Do(Action::Heal));
-        self.push(generic::FOLLOW_URGENT_ADVICE.with([Value::Span(Span::SECOND)]));
-        self.push(REMOVE_POD_QUOTA.once());
+        self.push_if_valid(Instruction::Do(Action::Heal));
+        self.push_if_valid(
+            generic::FOLLOW_URGENT_ADVICE.with_args([SlotValue::Span(Span::SECOND)]),
+        );
+        self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
         let patch = self.spec.remove_convergence_blockers();
         self.push_patch(patch);
         // An older CRD may have pruned fields.
         if self.damages.contains(&DamageKind::Schema) {
-            self.push_patch(Some(self.spec.full_patch()));
+            self.push_patch(Some(self.spec.patch_setting_all_fields()));
         }
-        let is_blocking = |key: &&&str| TABLE.annotations[**key].blocks;
+        let is_blocking = |key: &&&str| INPUT_TABLE.annotations[**key].blocks;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
         if !blocking.is_empty() {
             // Give a pending request time to take effect before its annotation is removed.
@@ -46,22 +48,24 @@ impl UnscriptedGenerator {
         if self.is_safety_only {
             self.push_wait(150_000);
         } else {
-            self.expect_oracle(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
+            self.push_oracle_expectation(Oracle::Recovers, CONVERGE_TIMEOUT_SECS);
         }
     }
 
     pub(super) fn push_convergence_phase(&mut self) {
-        self.push(generic::FOLLOW_ADVICE.with([Value::Span(Span::SECOND)]));
-        self.expect_oracle(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
-        if TABLE.has_reachable_store(self.spec.valid_spec()) {
-            self.expect_oracle(Oracle::BackupSucceeds, START_TIMEOUT_SECS);
+        self.push_if_valid(
+            generic::FOLLOW_ALL_STATUS_ADVICE.with_args([SlotValue::Span(Span::SECOND)]),
+        );
+        self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
+        if INPUT_TABLE.has_reachable_store(self.spec.valid_spec()) {
+            self.push_oracle_expectation(Oracle::BackupSucceeds, BACKUP_OR_STARTUP_TIMEOUT_SECS);
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {
             0 => self.expect_edit_takes_effect(),
             // A cluster that has joined another one keeps etcd's defaults, which a new cluster does not have.
             1 if !self.spec.has_field("bootstrap.join") => {
-                self.expect_oracle(Oracle::SameAsNew, START_TIMEOUT_SECS)
+                self.push_oracle_expectation(Oracle::SameAsNew, BACKUP_OR_STARTUP_TIMEOUT_SECS)
             }
             _ => {}
         }
@@ -74,12 +78,15 @@ impl UnscriptedGenerator {
         };
         self.create_prerequisites();
         if let Some(patch) = patch {
-            self.expect_oracle(Oracle::EditHasEffect(patch), START_TIMEOUT_SECS);
+            self.push_oracle_expectation(
+                Oracle::EditHasEffect(patch),
+                BACKUP_OR_STARTUP_TIMEOUT_SECS,
+            );
         }
     }
 
-    fn expect_oracle(&mut self, oracle: Oracle, timeout: u64) {
+    fn push_oracle_expectation(&mut self, oracle: Oracle, timeout: u64) {
         let within = span_from_secs(timeout + 120 * (self.slowdown - 1));
-        self.push(Instruction::Expect(Expectation::Oracle { oracle, within }));
+        self.push_if_valid(Instruction::Expect(Expectation::Oracle { oracle, within }));
     }
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::{
-    inputs::{TABLE, Validity, Yaml},
+    inputs::{INPUT_TABLE, SpecValidity, YamlFlowMapping},
     scenario::{
         Action, Expectation, Instruction, Oracle, Scenario, UserAction,
         actions::{
             DataEffect,
             generic::{
-                self, CREATE_WITH_SPEC, FOLLOW_ADVICE, FOLLOW_URGENT_ADVICE, IGNORE_ADVICE,
-                PATCH_SPEC,
+                self, CREATE_WITH_SPEC, FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_ADVICE,
+                IGNORE_ADVICE, PATCH_SPEC,
             },
             manual_changes::{REMOVE_POD_QUOTA, SET_POD_QUOTA},
         },
@@ -20,9 +20,9 @@ use crate::{
     },
 };
 
-pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
+pub(in crate::fuzz) fn check_scenario_is_passable(scenario: &Scenario) -> Result<(), &'static str> {
     let (done, obstacles) = (Vec::new(), BTreeSet::new());
-    let mut state = FairnessChecker { scenario, spec: Value::Null, done, obstacles };
+    let mut state = PassabilityChecker { scenario, spec: Value::Null, done, obstacles };
     for line in scenario.instructions() {
         match line {
             Instruction::Do(Action::User(action)) => state.apply_action(action)?,
@@ -31,7 +31,7 @@ pub(in crate::fuzz) fn check(scenario: &Scenario) -> Result<(), &'static str> {
             }
             Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&OperatorBlocker::Fault)),
             Instruction::Expect(Expectation::Oracle { oracle, .. }) => {
-                state.check_oracle(oracle)?
+                state.check_oracle_is_passable(oracle)?
             }
             Instruction::Do(Action::Wait(_)) | Instruction::Expect(_) => {}
         }
@@ -47,22 +47,23 @@ enum OperatorBlocker<'a> {
     Annotation(&'a str),
 }
 
-struct FairnessChecker<'a> {
+struct PassabilityChecker<'a> {
     scenario: &'a Scenario,
     spec: Value,
     done: Vec<&'a Instruction>,
     obstacles: BTreeSet<OperatorBlocker<'a>>,
 }
 
-impl<'a> FairnessChecker<'a> {
+impl<'a> PassabilityChecker<'a> {
     fn apply_action(&mut self, action: &'a UserAction) -> Result<(), &'static str> {
         if action.row.data == DataEffect::Begins {
-            self.spec = self.scenario.cluster.spec();
+            self.spec = self.scenario.cluster.to_etcd_cluster_spec();
             self.obstacles.retain(|it| !matches!(it, OperatorBlocker::Annotation(_)));
         }
-        let blocks = || TABLE.annotations.get(action.annotation_key()).is_some_and(|it| it.blocks);
+        let blocks =
+            || INPUT_TABLE.annotations.get(action.annotation_key()).is_some_and(|it| it.blocks);
         if action.is_kind(&CREATE_WITH_SPEC) || action.is_kind(&PATCH_SPEC) {
-            return self.apply_patch(action.yaml());
+            return self.apply_patch(action.yaml_argument());
         } else if action.is_kind(&generic::ANNOTATE) && blocks() {
             self.obstacles.insert(OperatorBlocker::Annotation(action.annotation_key()));
         } else if action.is_kind(&generic::REMOVE_ANNOTATION) {
@@ -75,21 +76,22 @@ impl<'a> FairnessChecker<'a> {
         Ok(())
     }
 
-    fn apply_patch(&mut self, patch: &Yaml) -> Result<(), &'static str> {
+    fn apply_patch(&mut self, patch: &YamlFlowMapping) -> Result<(), &'static str> {
         json_patch::merge(&mut self.spec, patch.value());
         let was_done =
             |line: &String| parse_instruction(line).is_some_and(|it| self.done.contains(&&it));
-        let mut needed = TABLE.fields_set_in(&self.spec).flat_map(|(_, field)| &field.prepare);
-        if !needed.all(|name| TABLE.prerequisites[name].iter().any(was_done)) {
+        let mut needed =
+            INPUT_TABLE.fields_set_in(&self.spec).flat_map(|(_, field)| &field.prepare);
+        if !needed.all(|name| INPUT_TABLE.prerequisites[name].iter().any(was_done)) {
             return Err("the spec refers to an object that does not exist");
         }
         Ok(())
     }
 
-    fn check_oracle(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
+    fn check_oracle_is_passable(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
         let reaction = self.done.iter().rev().find_map(|line| match line {
             Instruction::Do(Action::User(action)) => {
-                let policies = [&FOLLOW_ADVICE, &FOLLOW_URGENT_ADVICE, &IGNORE_ADVICE];
+                let policies = [&FOLLOW_ALL_STATUS_ADVICE, &FOLLOW_URGENT_ADVICE, &IGNORE_ADVICE];
                 policies.into_iter().any(|policy| action.is_kind(policy)).then_some(action)
             }
             _ => None,
@@ -101,7 +103,8 @@ impl<'a> FairnessChecker<'a> {
         let is_in_order = match oracle {
             Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&IGNORE_ADVICE)),
             Oracle::Converges => {
-                reaction.is_some_and(|it| it.is_kind(&FOLLOW_ADVICE)) && follows(Oracle::Recovers)
+                reaction.is_some_and(|it| it.is_kind(&FOLLOW_ALL_STATUS_ADVICE))
+                    && follows(Oracle::Recovers)
             }
             _ => follows(Oracle::Converges),
         };
@@ -114,7 +117,7 @@ impl<'a> FairnessChecker<'a> {
         if !self.obstacles.is_empty() {
             return Err("a fault, a quota or an annotation still blocks the operator");
         }
-        if TABLE.validity(&self.spec) != Validity::Valid || self.spec["size"] == 0 {
+        if INPUT_TABLE.validity(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0 {
             return Err("the spec does not describe a running cluster");
         }
         match oracle {

@@ -18,14 +18,14 @@ use chaos::{faults::Fault, targeting::DamageKind};
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-pub(super) use self::fairness::check;
+pub(super) use self::fairness::check_scenario_is_passable;
 use self::spec::SpecGenerator;
 use super::{
     generate,
     swarm::{FaultGenerator, environment},
 };
 use crate::{
-    inputs::{ScenarioPrefix, TABLE},
+    inputs::{INPUT_TABLE, ScenarioPrefix},
     scenario::{
         Action, Cluster, Expectation, Instruction, KubernetesSetup, Scenario, ScenarioOptions,
         Span, Step, Traffic, parse::parse_instruction, state::ScenarioState,
@@ -43,9 +43,9 @@ const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 #[must_use]
 pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let seed = Seed(seed).derive("unscripted");
-    let environment = environment::draw(seed);
+    let environment = environment::random_environment(seed);
     let mut surroundings =
-        KubernetesSetup { environment, ..generate::draw_kubernetes_setup(seed, false) };
+        KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
     let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
     let mut steps = vec![generator.build_step("create", UnscriptedGenerator::push_creation_phase)];
     steps.push(
@@ -98,9 +98,11 @@ struct UnscriptedGenerator {
 impl UnscriptedGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
         let mut random = seed.stream("operations");
-        let mut spec =
-            SpecGenerator::draw(&mut seed.stream("spec"), surroundings.environment.tainted);
-        let prefix = prefix::draw(&mut seed.stream("prefix"), kinds, &mut spec);
+        let mut spec = SpecGenerator::with_random_spec(
+            &mut seed.stream("spec"),
+            surroundings.environment.tainted,
+        );
+        let prefix = prefix::maybe_choose_prefix(&mut seed.stream("prefix"), kinds, &mut spec);
         let is_narrow = random.random_bool(FEW_OPERATIONS_PROBABILITY);
         if is_narrow {
             spec.restrict_to_few_fields(&mut random);
@@ -136,7 +138,7 @@ impl UnscriptedGenerator {
     }
 
     /// Appends an instruction if it is valid in the current state. Returns whether it was appended.
-    fn push(&mut self, line: Instruction) -> bool {
+    fn push_if_valid(&mut self, line: Instruction) -> bool {
         let makes_sense = self.state.apply_instruction(&line).is_ok();
         self.lines.extend(makes_sense.then_some(line));
         makes_sense
@@ -145,16 +147,18 @@ impl UnscriptedGenerator {
     /// Parses a random one of `lines` and appends it. Returns whether it was appended.
     fn push_random_line(&mut self, lines: &[String]) -> bool {
         let line = lines.choose(&mut self.random).and_then(|line| parse_instruction(line));
-        line.is_some_and(|line| self.push(line))
+        line.is_some_and(|line| self.push_if_valid(line))
     }
 
     /// Creates the objects that the spec refers to, and that do not exist yet.
     fn create_prerequisites(&mut self) {
-        let names: Vec<_> =
-            TABLE.fields_set_in(self.spec.valid_spec()).flat_map(|(_, it)| &it.prepare).collect();
+        let names: Vec<_> = INPUT_TABLE
+            .fields_set_in(self.spec.valid_spec())
+            .flat_map(|(_, it)| &it.prepare)
+            .collect();
         for name in names {
             if self.prepared.insert(name) {
-                self.push_random_line(&TABLE.prerequisites[name]);
+                self.push_random_line(&INPUT_TABLE.prerequisites[name]);
             }
         }
     }

@@ -8,21 +8,21 @@ use rand::{Rng, seq::IndexedRandom};
 
 use super::{UnscriptedGenerator, choose_weighted, choose_weighted_subset, span_from_secs};
 use crate::{
-    inputs::{Annotation, InputTiming, TABLE, Yaml},
+    inputs::{AnnotationEntry, INPUT_TABLE, WhenSettable, YamlFlowMapping},
     scenario::{
         Action, Instruction,
         actions::{cluster::DELETE, generic},
-        slot::Value,
+        slot::SlotValue,
     },
 };
 
 #[derive(Clone, Copy, Debug)]
-enum Operation {
+enum RandomOperationKind {
     Edit,
     /// An edit that the user reverts, often while the operator is still carrying it out.
     EditAndUndo,
     Mistake,
-    Annotate(&'static str, &'static Annotation),
+    Annotate(&'static str, &'static AnnotationEntry),
     /// An action from `inputs/table.yaml`: alternative scenario lines that perform it, and the spec fields it requires.
     Other(&'static [String], &'static [String]),
     Fault,
@@ -36,19 +36,19 @@ enum Operation {
 }
 
 /// The operations that are not in `inputs/table.yaml`, as `(operation, probability that a seed uses it, weight)`.
-const BUILT_IN_OPERATIONS: [(Operation, f64, u32); 9] = [
-    (Operation::Edit, 0.9, 6),
-    (Operation::EditAndUndo, 0.4, 2),
-    (Operation::Mistake, 0.2, 1),
-    (Operation::Fault, 0.85, 6),
-    (Operation::LoseData, 0.6, 2),
-    (Operation::Damage, 0.35, 2),
-    (Operation::Recreate, 0.4, 2),
-    (Operation::ChangeReaction, 0.3, 1),
-    (Operation::RepeatAdvice, 0.3, 1),
+const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
+    (RandomOperationKind::Edit, 0.9, 6),
+    (RandomOperationKind::EditAndUndo, 0.4, 2),
+    (RandomOperationKind::Mistake, 0.2, 1),
+    (RandomOperationKind::Fault, 0.85, 6),
+    (RandomOperationKind::LoseData, 0.6, 2),
+    (RandomOperationKind::Damage, 0.35, 2),
+    (RandomOperationKind::Recreate, 0.4, 2),
+    (RandomOperationKind::ChangeReaction, 0.3, 1),
+    (RandomOperationKind::RepeatAdvice, 0.3, 1),
 ];
 
-const TABLE_OPERATION_WEIGHT: u32 = 2;
+const INPUT_TABLE_OPERATION_WEIGHT: u32 = 2;
 
 impl UnscriptedGenerator {
     pub(super) fn push_creation_phase(&mut self) {
@@ -78,13 +78,20 @@ impl UnscriptedGenerator {
         self.push_wait(1_000);
     }
 
-    fn choose_operations(&mut self) -> Vec<(Operation, u32)> {
-        let annotations = TABLE.annotations.iter().filter(|(_, it)| it.when == InputTiming::Always);
-        let annotations = annotations
-            .map(|(key, it)| (Operation::Annotate(key, it), it.odds, TABLE_OPERATION_WEIGHT));
-        let actions = TABLE.actions.iter();
-        let actions = actions
-            .map(|it| (Operation::Other(&it.lines, &it.needs), it.odds, TABLE_OPERATION_WEIGHT));
+    fn choose_operations(&mut self) -> Vec<(RandomOperationKind, u32)> {
+        let annotations =
+            INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenSettable::Always);
+        let annotations = annotations.map(|(key, it)| {
+            (RandomOperationKind::Annotate(key, it), it.odds, INPUT_TABLE_OPERATION_WEIGHT)
+        });
+        let actions = INPUT_TABLE.actions.iter();
+        let actions = actions.map(|it| {
+            (
+                RandomOperationKind::Other(&it.lines, &it.needs),
+                it.odds,
+                INPUT_TABLE_OPERATION_WEIGHT,
+            )
+        });
         let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(actions);
         if self.is_narrow {
             return self.choose_few_operations(all.collect());
@@ -96,54 +103,59 @@ impl UnscriptedGenerator {
     /// Returns `(operation, weight)` for spec edits and for one or two other operations that the current spec allows.
     fn choose_few_operations(
         &mut self,
-        mut all: Vec<(Operation, f64, u32)>,
-    ) -> Vec<(Operation, u32)> {
+        mut all: Vec<(RandomOperationKind, f64, u32)>,
+    ) -> Vec<(RandomOperationKind, u32)> {
         all.retain(|(operation, ..)| match operation {
-            Operation::Edit | Operation::EditAndUndo | Operation::Mistake => false,
-            Operation::ChangeReaction | Operation::RepeatAdvice => false,
-            Operation::Annotate(_, row) => self.spec_has_paths(&row.needs),
-            Operation::Other(_, needs) => self.spec_has_paths(needs),
-            Operation::Fault | Operation::LoseData | Operation::Damage | Operation::Recreate => {
-                true
-            }
+            RandomOperationKind::Edit
+            | RandomOperationKind::EditAndUndo
+            | RandomOperationKind::Mistake => false,
+            RandomOperationKind::ChangeReaction | RandomOperationKind::RepeatAdvice => false,
+            RandomOperationKind::Annotate(_, row) => self.spec_has_paths(&row.needs),
+            RandomOperationKind::Other(_, needs) => self.spec_has_paths(needs),
+            RandomOperationKind::Fault
+            | RandomOperationKind::LoseData
+            | RandomOperationKind::Damage
+            | RandomOperationKind::Recreate => true,
         });
         let count = self.random.random_range(1..=2);
         let chosen = choose_weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
         let weighted = chosen.into_iter().map(|(operation, ..)| (operation, 2));
-        weighted.chain([(Operation::Edit, 3)]).collect()
+        weighted.chain([(RandomOperationKind::Edit, 3)]).collect()
     }
 
     /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
-    fn push_operation(&mut self, operation: Operation) -> bool {
+    fn push_operation(&mut self, operation: RandomOperationKind) -> bool {
         match operation {
-            Operation::Edit => {
+            RandomOperationKind::Edit => {
                 let patch = self.spec.random_edit(&mut self.random);
                 self.push_patch(patch)
             }
-            Operation::EditAndUndo => {
-                self.push_operation(Operation::Edit) && {
+            RandomOperationKind::EditAndUndo => {
+                self.push_operation(RandomOperationKind::Edit) && {
                     self.push_random_wait();
                     let patch = self.spec.undo_last_edit();
                     self.push_patch(patch);
                     true
                 }
             }
-            Operation::Mistake => {
+            RandomOperationKind::Mistake => {
                 let patch = self.spec.set_invalid_value(&mut self.random);
                 self.push_patch(patch)
             }
-            Operation::Annotate(key, row) => self.annotate(key, row),
-            Operation::Other(lines, needs) => {
+            RandomOperationKind::Annotate(key, row) => self.annotate(key, row),
+            RandomOperationKind::Other(lines, needs) => {
                 self.spec_has_paths(needs) && self.push_random_line(lines)
             }
-            Operation::Fault => {
+            RandomOperationKind::Fault => {
                 self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault))
             }
-            Operation::LoseData => self.push_data_loss_fault(),
-            Operation::Damage => self.push_corruption_fault(|_| true),
-            Operation::Recreate => self.recreate_cluster(),
-            Operation::ChangeReaction => self.change_advice_policy(),
-            Operation::RepeatAdvice => self.push(generic::REPEAT_ADVICE.once()),
+            RandomOperationKind::LoseData => self.push_data_loss_fault(),
+            RandomOperationKind::Damage => self.push_corruption_fault(|_| true),
+            RandomOperationKind::Recreate => self.recreate_cluster(),
+            RandomOperationKind::ChangeReaction => self.change_advice_policy(),
+            RandomOperationKind::RepeatAdvice => {
+                self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
+            }
         }
     }
 
@@ -152,64 +164,66 @@ impl UnscriptedGenerator {
     }
 
     fn may_have_backup(&self) -> bool {
-        let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(action)) if action.yaml().value()["kind"] == "EtcdBackup");
+        let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(action)) if action.yaml_argument().value()["kind"] == "EtcdBackup");
         self.spec.has_field("backup.schedule") || self.lines.iter().any(is_backup)
     }
 
     fn push_creation(&mut self) {
-        let patch = self.spec.diff_from(&self.cluster);
-        self.push(generic::CREATE_WITH_SPEC.with([Value::Yaml(patch)]));
+        let patch = self.spec.patch_from_declared_spec(&self.cluster);
+        self.push_if_valid(generic::CREATE_WITH_SPEC.with_args([SlotValue::Yaml(patch)]));
     }
 
-    pub(super) fn push_patch(&mut self, patch: Option<Yaml>) -> bool {
+    pub(super) fn push_patch(&mut self, patch: Option<YamlFlowMapping>) -> bool {
         self.create_prerequisites();
-        patch.is_some_and(|patch| self.push(generic::PATCH_SPEC.with([Value::Yaml(patch)])))
+        patch.is_some_and(|patch| {
+            self.push_if_valid(generic::PATCH_SPEC.with_args([SlotValue::Yaml(patch)]))
+        })
     }
 
     /// Sets the annotation `key` to a random valid value from `row`, or may remove it if it is already set.
-    fn annotate(&mut self, key: &'static str, row: &Annotation) -> bool {
+    fn annotate(&mut self, key: &'static str, row: &AnnotationEntry) -> bool {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
         }
         let value = row.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&row.needs));
         let Some(value) = value else { return false };
-        let mut values = vec![Value::Text(key.to_owned()), Value::Quoted(value.clone())];
+        let mut values = vec![SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.clone())];
         if row.pod {
             let pods = self.state.size.unwrap_or(0).max(1);
-            values.push(Value::Number(self.random.random_range(0..pods)));
-            return self.push(generic::ANNOTATE_POD.with(values));
+            values.push(SlotValue::Number(self.random.random_range(0..pods)));
+            return self.push_if_valid(generic::ANNOTATE_POD.with_args(values));
         }
         if row.needs.iter().any(|path| path == "backup.store") {
             self.maybe_corrupt_backup();
         }
         self.annotations.insert(key);
-        self.push(generic::ANNOTATE.with(values))
+        self.push_if_valid(generic::ANNOTATE.with_args(values))
     }
 
     pub(super) fn remove_annotation(&mut self, key: &str) -> bool {
         self.annotations.remove(key);
-        self.push(generic::REMOVE_ANNOTATION.with([Value::Text(key.to_owned())]))
+        self.push_if_valid(generic::REMOVE_ANNOTATION.with_args([SlotValue::Text(key.to_owned())]))
     }
 
     pub(super) fn push_fault(&mut self, fault: Fault) -> bool {
         let damage = fault.definition().damage;
         let has_victim = match damage {
             Some(DamageKind::StoreObject) => {
-                self.may_have_backup() && TABLE.has_reachable_store(self.spec.valid_spec())
+                self.may_have_backup() && INPUT_TABLE.has_reachable_store(self.spec.valid_spec())
             }
-            Some(DamageKind::Rollback) => self.spec.size() >= 3,
+            Some(DamageKind::Rollback) => self.spec.cluster_size() >= 3,
             // Two simulated bit flips give the same hash, and would outvote the healthy member.
             Some(DamageKind::Database) if self.damages.contains(&DamageKind::Database) => false,
             _ => {
                 let members =
                     u64::from(fault.target().is_some()) + u64::from(fault.peer().is_some());
-                self.spec.size() >= members
+                self.spec.cluster_size() >= members
             }
         };
         let line =
             Instruction::Do(Action::Strike(ScheduledFault { trigger: FaultTrigger::Now, fault }));
         self.damages.extend(damage.filter(|_| has_victim));
-        has_victim && self.push(line)
+        has_victim && self.push_if_valid(line)
     }
 
     fn push_corruption_fault(&mut self, is_wanted: fn(DamageKind) -> bool) -> bool {
@@ -220,7 +234,7 @@ impl UnscriptedGenerator {
         let target =
             if hits_any { FaultTarget::Any } else { FaultTarget::OrAny(TargetRole::Leader) };
         let lasts = span_from_secs(self.random.random_range(5..=120));
-        kind.is_some_and(|kind| self.push_fault(kind.hitting(target).lasting(lasts)))
+        kind.is_some_and(|kind| self.push_fault(kind.with_target(target).with_duration(lasts)))
     }
 
     /// Damages an object in the backup store, with a probability of 50%. Called only before operations that read the
@@ -242,11 +256,11 @@ impl UnscriptedGenerator {
         let targets = [leader, majority, majority, FaultTarget::All];
         let target = targets.choose(&mut self.random).copied();
         // Without a backup, nothing is left to test once all data is gone.
-        let loses_all = target == Some(FaultTarget::All) || self.spec.size() < 3;
+        let loses_all = target == Some(FaultTarget::All) || self.spec.cluster_size() < 3;
         if loses_all && !self.may_have_backup() && self.random.random_bool(0.7) {
             return false;
         }
-        fault.zip(target).is_some_and(|(fault, target)| self.push_fault(fault.hitting(target)))
+        fault.zip(target).is_some_and(|(fault, target)| self.push_fault(fault.with_target(target)))
     }
 
     /// Deletes the cluster and creates one of the same name: empty, from a backup, or on the retained volumes.
@@ -256,10 +270,10 @@ impl UnscriptedGenerator {
             return false;
         }
         // A second deletion usually comes before the first restore has shown its result.
-        if self.lines.contains(&DELETE.once()) && self.random.random_bool(0.8) {
+        if self.lines.contains(&DELETE.to_instruction()) && self.random.random_bool(0.8) {
             return false;
         }
-        self.push(DELETE.once());
+        self.push_if_valid(DELETE.to_instruction());
         self.annotations.clear();
         let millis = *[0, 1_000, 40_000].choose(&mut self.random).unwrap_or(&0);
         self.push_wait(millis);
@@ -271,8 +285,8 @@ impl UnscriptedGenerator {
         }
         self.create_prerequisites();
         self.push_creation();
-        let annotations = TABLE.annotations.iter();
-        for (key, row) in annotations.filter(|(_, it)| it.when == InputTiming::Recreation) {
+        let annotations = INPUT_TABLE.annotations.iter();
+        for (key, row) in annotations.filter(|(_, it)| it.when == WhenSettable::Recreation) {
             if self.annotations.is_empty() && self.random.random_bool(row.odds) {
                 self.annotate(key, row);
             }
@@ -282,12 +296,12 @@ impl UnscriptedGenerator {
 
     fn change_advice_policy(&mut self) -> bool {
         let seconds = *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1);
-        let delay = [Value::Span(span_from_secs(seconds))];
+        let delay = [SlotValue::Span(span_from_secs(seconds))];
         let line = match self.random.random_range(0..10) {
-            0 => generic::IGNORE_ADVICE.once(),
-            1 => generic::FOLLOW_ADVICE.with(delay),
-            _ => generic::FOLLOW_URGENT_ADVICE.with(delay),
+            0 => generic::IGNORE_ADVICE.to_instruction(),
+            1 => generic::FOLLOW_ALL_STATUS_ADVICE.with_args(delay),
+            _ => generic::FOLLOW_URGENT_ADVICE.with_args(delay),
         };
-        self.push(line)
+        self.push_if_valid(line)
     }
 }

@@ -6,29 +6,31 @@ use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
 use super::{UnscriptedGenerator, spec::SpecGenerator};
 use crate::{
-    inputs::{InputTiming, ScenarioPrefix, TABLE},
+    inputs::{INPUT_TABLE, ScenarioPrefix, WhenSettable},
     scenario::{Action, Instruction, actions::generic::PATCH_SPEC, parse::parse_instruction},
 };
 
-const PREFIX_PROBABILITY: f64 = 0.1;
+const FIXED_OPENING_PROBABILITY: f64 = 0.1;
 
 /// Sometimes picks a fixed opening sequence for the scenario, and merges the spec values that it needs into `spec`.
-pub(super) fn draw(
+pub(super) fn maybe_choose_prefix(
     random: &mut SmallRng,
     kinds: &[Fault],
     spec: &mut SpecGenerator,
 ) -> Option<&'static ScenarioPrefix> {
     let is_allowed = |line: Instruction| match line {
         Instruction::Do(Action::Strike(it)) => {
-            kinds.iter().any(|kind| kind.kind() == it.fault.kind())
+            kinds.iter().any(|kind| kind.kind_name() == it.fault.kind_name())
         }
         _ => true,
     };
-    let prefix =
-        TABLE.prefixes.choose(random).filter(|_| random.random_bool(PREFIX_PROBABILITY))?;
+    let prefix = INPUT_TABLE
+        .prefixes
+        .choose(random)
+        .filter(|_| random.random_bool(FIXED_OPENING_PROBABILITY))?;
     // A cluster that joins another one has no members of its own at first.
     let fits = prefix_instructions(prefix).all(is_allowed) && !spec.has_field("bootstrap.join");
-    (fits && spec.merge(&prefix.spec, InputTiming::FirstCreation)).then_some(prefix)
+    (fits && spec.merge_patch_if_valid(&prefix.spec, WhenSettable::FirstCreation)).then_some(prefix)
 }
 
 fn prefix_instructions(prefix: &ScenarioPrefix) -> impl Iterator<Item = Instruction> {
@@ -41,9 +43,11 @@ impl UnscriptedGenerator {
             match &line {
                 Instruction::Do(Action::Strike(scheduled)) => self.push_fault(scheduled.fault),
                 Instruction::Do(Action::User(action)) if action.is_kind(&PATCH_SPEC) => {
-                    self.spec.merge(action.yaml().value(), InputTiming::Always) && self.push(line)
+                    self.spec
+                        .merge_patch_if_valid(action.yaml_argument().value(), WhenSettable::Always)
+                        && self.push_if_valid(line)
                 }
-                _ => self.push(line),
+                _ => self.push_if_valid(line),
             };
         }
     }

@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 
 use super::{choose_weighted, choose_weighted_subset};
 use crate::{
-    inputs::{Field, InputTiming, TABLE, Validity, Yaml},
+    inputs::{INPUT_TABLE, SpecFieldInputs, SpecValidity, WhenSettable, YamlFlowMapping},
     scenario::{Cluster, VolumeRetention, parse_version},
 };
 
-type FieldEntry = (&'static String, &'static Field);
+type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 
 /// Returns the probability of setting `field` in the initial spec rather than by a later edit. It is higher for fields
 /// that need time to have an effect (`latent`), and lower for the others, whose edits test a rollout.
-fn set_at_creation_probability(field: &Field) -> f64 {
+fn set_at_creation_probability(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
@@ -34,38 +34,41 @@ pub(super) struct SpecGenerator {
     /// The valid spec before the last edit.
     previous: Value,
     /// The spec fields that this scenario's random edits may change.
-    rows: Vec<FieldEntry>,
+    rows: Vec<FieldPathAndInputs>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
 }
 
 impl SpecGenerator {
     /// Randomly chooses the spec fields that this scenario may edit, and generates the initial spec.
-    pub(super) fn draw(random: &mut SmallRng, needs_toleration: bool) -> Self {
-        let rows =
-            TABLE.fields.iter().filter(|(_, it)| random.random_bool(it.probability())).collect();
+    pub(super) fn with_random_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
+        let rows = INPUT_TABLE
+            .fields
+            .iter()
+            .filter(|(_, it)| random.random_bool(it.probability()))
+            .collect();
         let valid = json!({"storage": {"size": "1Gi"}});
         let mut spec =
             Self { valid, mistake: None, previous: Value::Null, rows, needs_toleration: false };
         for path in ["size", "version", "storage.retentionPolicy"] {
-            let field = TABLE.fields_under(path).take(1).collect();
-            spec.try_set_fields(field, InputTiming::FirstCreation, random);
+            let field = INPUT_TABLE.fields_under(path).take(1).collect();
+            spec.try_set_fields(field, WhenSettable::FirstCreation, random);
         }
         if needs_toleration {
-            let tolerating: Vec<FieldEntry> =
-                TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
+            let tolerating: Vec<FieldPathAndInputs> =
+                INPUT_TABLE.fields.iter().filter(|(_, it)| it.tolerates).collect();
             let row = tolerating.choose(random).copied();
-            spec.try_set_fields(row.into_iter().collect(), InputTiming::FirstCreation, random);
+            spec.try_set_fields(row.into_iter().collect(), WhenSettable::FirstCreation, random);
             spec.needs_toleration = true;
         }
         for row in spec.rows.clone() {
             // External etcd members have no tolerations.
-            let is_first = row.1.when == InputTiming::FirstCreation && !needs_toleration;
+            let is_first = row.1.when == WhenSettable::FirstCreation && !needs_toleration;
             if is_first
-                || row.1.when == InputTiming::Always
+                || row.1.when == WhenSettable::Always
                     && random.random_bool(set_at_creation_probability(row.1))
             {
-                spec.try_set_if_unset(row, InputTiming::FirstCreation, random);
+                spec.try_set_if_unset(row, WhenSettable::FirstCreation, random);
             }
         }
         spec
@@ -73,8 +76,10 @@ impl SpecGenerator {
 
     /// Restricts random edits to one or two spec fields with an immediate effect. Commonly used fields are preferred.
     pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
-        let rows =
-            TABLE.fields.iter().filter(|(_, it)| !it.latent && it.when == InputTiming::Always);
+        let rows = INPUT_TABLE
+            .fields
+            .iter()
+            .filter(|(_, it)| !it.latent && it.when == WhenSettable::Always);
         let count = random.random_range(1..=2);
         self.rows = choose_weighted_subset(random, rows.collect(), count, |(_, it)| {
             it.probability().powi(2)
@@ -89,7 +94,7 @@ impl SpecGenerator {
         json_path::get(&self.valid, path).is_some()
     }
 
-    pub(super) fn size(&self) -> u64 {
+    pub(super) fn cluster_size(&self) -> u64 {
         self.valid["size"].as_u64().unwrap_or(0)
     }
 
@@ -97,7 +102,7 @@ impl SpecGenerator {
         let is_retained = self.valid["storage"]["retentionPolicy"] == "Retain";
         Cluster {
             name: "demo".to_owned(),
-            size: u32::try_from(self.size()).unwrap_or(0),
+            size: u32::try_from(self.cluster_size()).unwrap_or(0),
             version: parse_version(self.valid["version"].as_str().unwrap_or_default())
                 .expect("every version in the input table is valid, which a test checks"),
             volumes: if is_retained { VolumeRetention::Kept } else { VolumeRetention::Deleted },
@@ -107,19 +112,19 @@ impl SpecGenerator {
     }
 
     /// Returns the merge patch from the spec that the scenario's header declares (`heading`) to the generated spec.
-    pub(super) fn diff_from(&self, heading: &Cluster) -> Yaml {
-        json_path::diff(&heading.spec(), &self.valid).into()
+    pub(super) fn patch_from_declared_spec(&self, heading: &Cluster) -> YamlFlowMapping {
+        json_path::diff(&heading.to_etcd_cluster_spec(), &self.valid).into()
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
-    pub(super) fn full_patch(&self) -> Yaml {
+    pub(super) fn patch_setting_all_fields(&self) -> YamlFlowMapping {
         let mut whole = self.valid.clone();
         json_path::remove(&mut whole, "bootstrap");
         whole.into()
     }
 
     /// Returns the spec as stored in the API server, including the current invalid value.
-    fn stored_spec(&self) -> Value {
+    fn spec_with_invalid_value(&self) -> Value {
         let mut written = self.valid.clone();
         if let Some((path, value)) = &self.mistake {
             json_path::set(&mut written, path, value.clone());
@@ -129,24 +134,25 @@ impl SpecGenerator {
 
     /// Removes any deliberately invalid value, then applies `change`. Returns the resulting merge patch, or `None` if
     /// the spec is unchanged.
-    fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<Yaml> {
-        let before = self.stored_spec();
+    fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
+        let before = self.spec_with_invalid_value();
         self.mistake = None;
         change(self);
-        let after = self.stored_spec();
+        let after = self.spec_with_invalid_value();
         (before != after).then(|| json_path::diff(&before, &after).into())
     }
 
     /// Sets, changes or removes one of the spec fields enabled for this scenario. Returns the merge patch, if any.
-    pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<Yaml> {
+    pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
         self.previous = self.valid.clone();
         self.apply_change(|spec| {
             for _ in 0..MAX_EDIT_ATTEMPTS {
-                let weight = |(_, field): &FieldEntry| BASE_FIELD_WEIGHT + field.probability();
+                let weight =
+                    |(_, field): &FieldPathAndInputs| BASE_FIELD_WEIGHT + field.probability();
                 let Some(row) = choose_weighted(random, &spec.rows, weight) else { return };
                 let is_changed = match spec.has_field(row.0) && random.random_bool(0.25) {
                     true => spec.try_remove_field(row.0),
-                    false => spec.try_set_fields(vec![row], InputTiming::Always, random),
+                    false => spec.try_set_fields(vec![row], WhenSettable::Always, random),
                 };
                 if is_changed {
                     return;
@@ -156,55 +162,59 @@ impl SpecGenerator {
     }
 
     /// Returns a patch that reverts the last edit, or `None` if that is not allowed, e.g. for a permanent field.
-    pub(super) fn undo_last_edit(&mut self) -> Option<Yaml> {
+    pub(super) fn undo_last_edit(&mut self) -> Option<YamlFlowMapping> {
         let previous = self.previous.clone();
-        self.apply_change(|spec| _ = spec.accept_if_allowed(previous, InputTiming::Always))
+        self.apply_change(|spec| _ = spec.accept_if_allowed(previous, WhenSettable::Always))
     }
 
     /// Merges a patch into the spec, if the result is valid. Returns whether the spec now has the patch's values.
-    pub(super) fn merge(&mut self, patch: &Value, when: InputTiming) -> bool {
+    pub(super) fn merge_patch_if_valid(&mut self, patch: &Value, when: WhenSettable) -> bool {
         let mut candidate = self.valid.clone();
         json_patch::merge(&mut candidate, patch);
         candidate == self.valid || self.accept_if_allowed(candidate, when)
     }
 
-    pub(super) fn set_invalid_value(&mut self, random: &mut SmallRng) -> Option<Yaml> {
-        let rows: Vec<FieldEntry> =
-            TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
+    pub(super) fn set_invalid_value(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
+        let rows: Vec<FieldPathAndInputs> =
+            INPUT_TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
         let value = field.invalid.choose(random)?.clone();
         self.apply_change(|spec| spec.mistake = Some((path, value)))
     }
 
     /// Changes a random field that must immediately affect the cluster's Kubernetes objects, and returns the patch.
-    pub(super) fn edit_with_immediate_effect(&mut self, random: &mut SmallRng) -> Option<Yaml> {
-        let rows: Vec<FieldEntry> = TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
+    pub(super) fn edit_with_immediate_effect(
+        &mut self,
+        random: &mut SmallRng,
+    ) -> Option<YamlFlowMapping> {
+        let rows: Vec<FieldPathAndInputs> =
+            INPUT_TABLE.fields.iter().filter(|(_, it)| !it.latent).collect();
         (0..MAX_EDIT_ATTEMPTS).find_map(|_| {
             let row = *rows.choose(random)?;
             let mut candidate = self.valid.clone();
             set_random_values(&mut candidate, vec![row], random);
             // Replacing a section would remove its fields, and those may have no immediate effect.
             let replaces_section = json_path::get(&self.valid, row.0).is_some_and(Value::is_object)
-                && TABLE
+                && INPUT_TABLE
                     .fields_under(row.0)
                     .any(|(path, field)| field.latent && self.has_field(path));
             let is_visible = !replaces_section
                 && !row.1.permanent
                 && candidate["size"] != 0
-                && self.is_change_allowed(&candidate, InputTiming::Always);
+                && self.is_change_allowed(&candidate, WhenSettable::Always);
             is_visible.then(|| self.apply_change(|spec| spec.valid = candidate))?
         })
     }
 
     /// Returns a patch that lets the cluster converge: it clears the invalid value, starts a stopped cluster, and
     /// reverts a request to shrink the volumes.
-    pub(super) fn remove_convergence_blockers(&mut self) -> Option<Yaml> {
+    pub(super) fn remove_convergence_blockers(&mut self) -> Option<YamlFlowMapping> {
         self.apply_change(|spec| {
-            if spec.size() == 0 {
+            if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
             }
             let is_edited = spec.rows.iter().any(|it| it.0 == "storage.size");
-            let sizes = TABLE.fields.get("storage.size").filter(|_| is_edited);
+            let sizes = INPUT_TABLE.fields.get("storage.size").filter(|_| is_edited);
             if let Some(largest) = sizes.and_then(|it| it.valid.last()) {
                 spec.valid["storage"]["size"] = largest.clone();
             }
@@ -217,15 +227,20 @@ impl SpecGenerator {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
         let restores = restores && self.has_field("backup.store");
-        let rows = TABLE.fields.iter().filter(|_| restores);
-        for row in rows.filter(|(_, it)| it.when == InputTiming::Recreation) {
+        let rows = INPUT_TABLE.fields.iter().filter(|_| restores);
+        for row in rows.filter(|(_, it)| it.when == WhenSettable::Recreation) {
             if random.random_bool(row.1.probability()) {
-                self.try_set_if_unset(row, InputTiming::Recreation, random);
+                self.try_set_if_unset(row, WhenSettable::Recreation, random);
             }
         }
     }
 
-    fn try_set_if_unset(&mut self, row: FieldEntry, when: InputTiming, random: &mut SmallRng) {
+    fn try_set_if_unset(
+        &mut self,
+        row: FieldPathAndInputs,
+        when: WhenSettable,
+        random: &mut SmallRng,
+    ) {
         if !self.has_field(row.0) {
             self.try_set_fields(vec![row], when, random);
         }
@@ -234,8 +249,8 @@ impl SpecGenerator {
     /// Sets the fields in `rows`, and any they require, to random valid values. Returns whether the spec changed.
     fn try_set_fields(
         &mut self,
-        rows: Vec<FieldEntry>,
-        when: InputTiming,
+        rows: Vec<FieldPathAndInputs>,
+        when: WhenSettable,
         random: &mut SmallRng,
     ) -> bool {
         let mut candidate = self.valid.clone();
@@ -246,10 +261,10 @@ impl SpecGenerator {
     fn try_remove_field(&mut self, path: &str) -> bool {
         let mut candidate = self.valid.clone();
         json_path::remove(&mut candidate, path);
-        self.accept_if_allowed(candidate, InputTiming::Always)
+        self.accept_if_allowed(candidate, WhenSettable::Always)
     }
 
-    fn accept_if_allowed(&mut self, candidate: Value, when: InputTiming) -> bool {
+    fn accept_if_allowed(&mut self, candidate: Value, when: WhenSettable) -> bool {
         let is_accepted = candidate != self.valid && self.is_change_allowed(&candidate, when);
         if is_accepted {
             self.valid = candidate;
@@ -258,28 +273,28 @@ impl SpecGenerator {
     }
 
     /// Whether the user may change the spec to `candidate` at the point `when` in the cluster's lifecycle.
-    fn is_change_allowed(&self, candidate: &Value, when: InputTiming) -> bool {
-        let may_change = |(path, field): (&String, &Field)| {
+    fn is_change_allowed(&self, candidate: &Value, when: WhenSettable) -> bool {
+        let may_change = |(path, field): (&String, &SpecFieldInputs)| {
             let (before, after) =
                 (json_path::get(&self.valid, path), json_path::get(candidate, path));
             let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
             let is_new =
-                before.is_none() && (when != InputTiming::Always || !self.has_field(parent));
+                before.is_none() && (when != WhenSettable::Always || !self.has_field(parent));
             before == after
-                || (field.when == InputTiming::Always || field.when == when)
+                || (field.when == WhenSettable::Always || field.when == when)
                     && (!field.permanent || is_new)
                     && (!field.required || after.is_some())
         };
-        TABLE.fields.iter().all(may_change)
-            && TABLE.validity(candidate) == Validity::Valid
-            && (!self.needs_toleration || TABLE.tolerates_taint(candidate))
+        INPUT_TABLE.fields.iter().all(may_change)
+            && INPUT_TABLE.validity(candidate) == SpecValidity::Valid
+            && (!self.needs_toleration || INPUT_TABLE.tolerates_taint(candidate))
     }
 }
 
 /// Sets each field in `rows` to one of its valid values, then sets the required fields that `spec` still lacks.
-fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut SmallRng) {
+fn set_random_values(spec: &mut Value, mut rows: Vec<FieldPathAndInputs>, random: &mut SmallRng) {
     // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
-    for _ in 0..TABLE.fields.len() {
+    for _ in 0..INPUT_TABLE.fields.len() {
         let next = rows.pop().or_else(|| missing_required_field(spec, random));
         let Some((path, field)) = next else { return };
         let copied = field.copies.as_ref().and_then(|source| json_path::get(spec, source));
@@ -289,10 +304,10 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldEntry>, random: &mut S
 }
 
 /// Finds a spec path that a field in `spec` requires but that is still unset. Returns a random field under that path.
-fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldEntry> {
-    let mut needs = TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
+fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldPathAndInputs> {
+    let mut needs = INPUT_TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;
-    let rows: Vec<FieldEntry> = TABLE.fields_under(need).collect();
+    let rows: Vec<FieldPathAndInputs> = INPUT_TABLE.fields_under(need).collect();
     match rows[..] {
         [only] => Some(only),
         _ => choose_weighted(random, &rows, |(_, field)| field.probability()),

@@ -6,7 +6,7 @@ use chaos::json_path;
 
 use super::*;
 use crate::{
-    inputs::Validity,
+    inputs::SpecValidity,
     scenario::{
         UserAction,
         actions::generic::{CREATE_WITH_SPEC, PATCH_SPEC},
@@ -15,7 +15,7 @@ use crate::{
 };
 
 static SCENARIOS: LazyLock<Vec<Scenario>> =
-    LazyLock::new(|| (1..=1_500).map(|seed| scenario(seed, &Fault::kinds())).collect());
+    LazyLock::new(|| (1..=1_500).map(|seed| scenario(seed, &Fault::one_of_each_kind())).collect());
 
 fn user_actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
     scenario.instructions().filter_map(|line| match line {
@@ -26,9 +26,9 @@ fn user_actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
 
 #[test]
 fn every_line_in_the_table_parses() {
-    let actions = TABLE.actions.iter().flat_map(|it| &it.lines);
-    let prefixes = TABLE.prefixes.iter().flat_map(|it| &it.lines);
-    for line in actions.chain(prefixes).chain(TABLE.prerequisites.values().flatten()) {
+    let actions = INPUT_TABLE.actions.iter().flat_map(|it| &it.lines);
+    let prefixes = INPUT_TABLE.prefixes.iter().flat_map(|it| &it.lines);
+    for line in actions.chain(prefixes).chain(INPUT_TABLE.prerequisites.values().flatten()) {
         assert!(parse_instruction(line).is_some(), "{line}");
     }
 }
@@ -37,19 +37,23 @@ fn every_line_in_the_table_parses() {
 fn every_seed_gives_a_fair_scenario_that_parses_back() {
     for (made, seed) in SCENARIOS.iter().zip(1..).take(150) {
         assert_eq!(parse(&made.to_string()).as_ref(), Ok(made), "seed {seed}:\n{made}");
-        assert_eq!(check(made), Ok(()), "seed {seed}:\n{made}");
-        assert_eq!(made, &scenario(seed, &Fault::kinds()));
+        assert_eq!(check_scenario_is_passable(made), Ok(()), "seed {seed}:\n{made}");
+        assert_eq!(made, &scenario(seed, &Fault::one_of_each_kind()));
     }
 }
 
 #[test]
 fn every_row_of_the_table_is_generated() {
-    let mut missing: BTreeSet<&str> =
-        TABLE.fields.keys().chain(TABLE.annotations.keys()).map(String::as_str).collect();
+    let mut missing: BTreeSet<&str> = INPUT_TABLE
+        .fields
+        .keys()
+        .chain(INPUT_TABLE.annotations.keys())
+        .map(String::as_str)
+        .collect();
     for action in SCENARIOS.iter().flat_map(user_actions) {
         missing.retain(|name| {
             *name != action.annotation_key()
-                && json_path::get(action.yaml().value(), name).is_none()
+                && json_path::get(action.yaml_argument().value(), name).is_none()
         });
     }
     assert_eq!(missing, BTreeSet::new());
@@ -59,14 +63,14 @@ fn every_row_of_the_table_is_generated() {
 #[test]
 fn every_generated_spec_has_known_validity() {
     for made in SCENARIOS.iter().take(300) {
-        let mut spec = made.cluster.spec();
+        let mut spec = made.cluster.to_etcd_cluster_spec();
         let sets_spec = |it: &&UserAction| it.is_kind(&CREATE_WITH_SPEC) || it.is_kind(&PATCH_SPEC);
         for action in user_actions(made).filter(sets_spec) {
             if action.is_kind(&CREATE_WITH_SPEC) {
-                spec = made.cluster.spec();
+                spec = made.cluster.to_etcd_cluster_spec();
             }
-            json_patch::merge(&mut spec, action.yaml().value());
-            assert_ne!(TABLE.validity(&spec), Validity::Unknown, "{spec}\n{made}");
+            json_patch::merge(&mut spec, action.yaml_argument().value());
+            assert_ne!(INPUT_TABLE.validity(&spec), SpecValidity::Unknown, "{spec}\n{made}");
         }
     }
 }
@@ -79,7 +83,7 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
         let text = format!(
             "{heading}\nstep \"a\"\ncreate the cluster\n{lines}\nexpect the cluster recovers within 5m"
         );
-        check(&parse(&text).expect("a scenario"))
+        check_scenario_is_passable(&parse(&text).expect("a scenario"))
     };
     let follows = "follow urgent advice after 1s";
     assert_eq!(check_lines(&format!("kill the leader\nheal everything\n{follows}")), Ok(()));

@@ -11,8 +11,9 @@ use jiff::Timestamp;
 
 use super::ledger::WriteLoss;
 
-const NO_UNREQUESTED_LOSS: &str = "acknowledged writes are lost only at the user's request";
-const REJECTION_IS_FINAL: &str = "a rejected request never takes effect later";
+const NO_UNREQUESTED_LOSS_INVARIANT: &str =
+    "acknowledged writes are lost only at the user's request";
+const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effect later";
 
 /// How long a restore or recovery request must look rejected, with no fault active, before the checks treat it as
 /// rejected. Until then the operator may still be finishing a check or a retry.
@@ -29,7 +30,7 @@ pub(crate) struct DataLineage {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestKind {
+pub(crate) enum RecoveryRequestKind {
     /// The `recover-quorum` annotation.
     QuorumRecovery,
     /// The `restore` annotation.
@@ -41,10 +42,10 @@ pub(crate) enum RequestKind {
 }
 
 /// The name of this invariant: a recovery or restore keeps every write that a surviving volume or backup still has.
-pub(crate) const KEEPS_REACHABLE_WRITES: &str =
+pub(crate) const KEEPS_SAVED_WRITES_INVARIANT: &str =
     "a recovery or restore keeps the writes that it can reach";
 
-impl RequestKind {
+impl RecoveryRequestKind {
     fn name(self) -> &'static str {
         match self {
             Self::QuorumRecovery => "the quorum recovery",
@@ -56,7 +57,7 @@ impl RequestKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct MinRevision {
+pub(crate) struct MinSurvivingRevision {
     pub(crate) revision: i64,
     /// Why this revision must survive. Begins the violation message, e.g. "a surviving member had revision".
     pub(crate) because: &'static str,
@@ -64,10 +65,10 @@ pub(crate) struct MinRevision {
 
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveryRequest {
-    kind: RequestKind,
+    kind: RecoveryRequestKind,
     /// The value of the requesting annotation, or a description if there is no annotation.
     value: String,
-    floor: Option<MinRevision>,
+    floor: Option<MinSurvivingRevision>,
     made_in: DataLineage,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
@@ -79,9 +80,9 @@ pub(crate) struct RecoveryRequest {
 
 impl RecoveryRequest {
     pub(crate) fn new(
-        kind: RequestKind,
+        kind: RecoveryRequestKind,
         value: String,
-        floor: Option<MinRevision>,
+        floor: Option<MinSurvivingRevision>,
         made_in: DataLineage,
     ) -> Self {
         Self {
@@ -100,25 +101,28 @@ impl RecoveryRequest {
         let before = &self.made_in;
         let is_replaced = now.uid != before.uid || now.cluster_id != before.cluster_id;
         match self.kind {
-            RequestKind::QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
-            RequestKind::Restore | RequestKind::NewCluster | RequestKind::ReuseVolumes => {
-                is_replaced
+            RecoveryRequestKind::QuorumRecovery => {
+                is_replaced || now.recoveries > before.recoveries
             }
+            RecoveryRequestKind::Restore
+            | RecoveryRequestKind::NewCluster
+            | RecoveryRequestKind::ReuseVolumes => is_replaced,
         }
     }
 
-    fn appears_rejected(&self, seen: &RequestObservation<'_>) -> bool {
+    fn appears_rejected(&self, seen: &RecoveryObservation<'_>) -> bool {
         seen.is_undisturbed
             && match self.kind {
                 // An approval applies to one outage, and the cluster is available.
-                RequestKind::QuorumRecovery => true,
-                RequestKind::Restore => seen.rejects_restore || self.is_withdrawn,
-                RequestKind::NewCluster | RequestKind::ReuseVolumes => false,
+                RecoveryRequestKind::QuorumRecovery => true,
+                RecoveryRequestKind::Restore => seen.rejects_restore || self.is_withdrawn,
+                RecoveryRequestKind::NewCluster | RecoveryRequestKind::ReuseVolumes => false,
             }
     }
 
-    fn is_open(&self) -> bool {
-        self.rejected_at.is_none() || self.kind == RequestKind::Restore && !self.is_withdrawn
+    fn may_still_take_effect(&self) -> bool {
+        self.rejected_at.is_none()
+            || self.kind == RecoveryRequestKind::Restore && !self.is_withdrawn
     }
 
     fn allows_loss(&self, loss: &WriteLoss) -> bool {
@@ -128,7 +132,7 @@ impl RecoveryRequest {
 
 /// The observed facts that show whether the operator has carried out or rejected a restore or recovery request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RequestObservation<'a> {
+pub(crate) struct RecoveryObservation<'a> {
     pub(crate) at: Duration,
     /// Identifies the data that the cluster now holds. `None` while the status has no cluster ID.
     pub(crate) lineage: Option<&'a DataLineage>,
@@ -141,27 +145,27 @@ pub(crate) struct RequestObservation<'a> {
     pub(crate) last_write: Option<Duration>,
 }
 
-/// The user's open requests that permit losing acknowledged writes. [`RequestKind`] lists the kinds of request.
+/// The user's open requests that permit losing acknowledged writes. [`RecoveryRequestKind`] lists the kinds of request.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryRequests(Vec<RecoveryRequest>);
 
 impl RecoveryRequests {
     pub(crate) fn add(&mut self, request: RecoveryRequest) {
-        if request.kind == RequestKind::ReuseVolumes && request.floor.is_some() {
-            self.0.retain(|it| it.kind != RequestKind::NewCluster);
+        if request.kind == RecoveryRequestKind::ReuseVolumes && request.floor.is_some() {
+            self.0.retain(|it| it.kind != RecoveryRequestKind::NewCluster);
         }
         self.0.push(request);
     }
 
     /// Whether any request may still discard acknowledged writes.
     pub(crate) fn has_open_request(&self) -> bool {
-        self.0.iter().any(RecoveryRequest::is_open)
+        self.0.iter().any(RecoveryRequest::may_still_take_effect)
     }
 
     /// Whether the user has requested an in-place restore that the operator may still carry out.
     pub(crate) fn has_pending_restore(&self) -> bool {
-        let mut restores = self.0.iter().filter(|it| it.kind == RequestKind::Restore);
-        restores.any(|it| it.done_at.is_none() && it.is_open())
+        let mut restores = self.0.iter().filter(|it| it.kind == RecoveryRequestKind::Restore);
+        restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
     /// Stops requiring that any requested recovery preserves a minimum revision. Called when a fault destroys data,
@@ -172,7 +176,7 @@ impl RecoveryRequests {
 
     /// Marks requests as rejected or carried out, based on `seen`. A request that was carried out is kept until the
     /// next acknowledged write, because only that write reveals whether the request lost data.
-    pub(crate) fn observe(&mut self, seen: &RequestObservation<'_>) {
+    pub(crate) fn update_request_states(&mut self, seen: &RecoveryObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);
             if seen.lineage.is_some_and(|now| request.has_taken_effect(now)) {
@@ -202,8 +206,8 @@ impl RecoveryRequests {
         let below_floor = accepted.next_back().and_then(|it| Some((it, it.floor?)));
         let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
         let (invariant, evidence) = match (below_floor, rejected) {
-            (Some((request, MinRevision { revision, because })), _) => (
-                KEEPS_REACHABLE_WRITES,
+            (Some((request, MinSurvivingRevision { revision, because })), _) => (
+                KEEPS_SAVED_WRITES_INVARIANT,
                 format!(
                     "{because} {revision}, but after {} `{}`, {lost}",
                     request.kind.name(),
@@ -211,16 +215,17 @@ impl RecoveryRequests {
                 ),
             ),
             (None, Some((request, since))) => (
-                REJECTION_IS_FINAL,
+                REJECTION_IS_FINAL_INVARIANT,
                 format!(
                     "{lost} by the request `{}`, which was rejected or withdrawn {} s earlier",
                     request.value,
                     loss.at.saturating_sub(since).as_secs()
                 ),
             ),
-            (None, None) => {
-                (NO_UNREQUESTED_LOSS, format!("{lost}, and the user had requested no recovery"))
-            }
+            (None, None) => (
+                NO_UNREQUESTED_LOSS_INVARIANT,
+                format!("{lost}, and the user had requested no recovery"),
+            ),
         };
         Some(Violation { invariant, at: loss.at, evidence })
     }

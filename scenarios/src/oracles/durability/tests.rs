@@ -7,8 +7,9 @@ fn lineage(cluster_id: &str, recoveries: u64) -> DataLineage {
     DataLineage { uid: "u".to_owned(), cluster_id: cluster_id.to_owned(), recoveries, since: None }
 }
 
-fn requests_with(kind: RequestKind, floor: Option<i64>) -> RecoveryRequests {
-    let floor = floor.map(|revision| MinRevision { revision, because: "the store had revision" });
+fn requests_with(kind: RecoveryRequestKind, floor: Option<i64>) -> RecoveryRequests {
+    let floor =
+        floor.map(|revision| MinSurvivingRevision { revision, because: "the store had revision" });
     let mut requests = RecoveryRequests::default();
     requests.add(RecoveryRequest::new(kind, "1f/a".to_owned(), floor, lineage("1f", 0)));
     requests
@@ -25,8 +26,8 @@ fn observation_at<'a>(
     seconds: u64,
     lineage: &'a DataLineage,
     restore: Option<&'a String>,
-) -> RequestObservation<'a> {
-    RequestObservation {
+) -> RecoveryObservation<'a> {
+    RecoveryObservation {
         at: Duration::from_secs(seconds),
         lineage: Some(lineage),
         is_undisturbed: true,
@@ -38,10 +39,10 @@ fn observation_at<'a>(
 
 #[test]
 fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
-    assert_eq!(violation(&RecoveryRequests::default(), 5), Some(NO_UNREQUESTED_LOSS));
-    let mut open = requests_with(RequestKind::QuorumRecovery, Some(10));
+    assert_eq!(violation(&RecoveryRequests::default(), 5), Some(NO_UNREQUESTED_LOSS_INVARIANT));
+    let mut open = requests_with(RecoveryRequestKind::QuorumRecovery, Some(10));
     assert_eq!(violation(&open, 11), None);
-    assert_eq!(violation(&open, 10), Some(KEEPS_REACHABLE_WRITES));
+    assert_eq!(violation(&open, 10), Some(KEEPS_SAVED_WRITES_INVARIANT));
     open.clear_min_revisions();
     assert_eq!(violation(&open, 1), None);
 }
@@ -49,19 +50,22 @@ fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
 #[test]
 fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
     let (same, value) = (lineage("1f", 0), "1f/a".to_owned());
-    let after = |change: fn(RequestObservation<'_>) -> RequestObservation<'_>| {
-        let mut open = requests_with(RequestKind::Restore, None);
+    let after = |change: fn(RecoveryObservation<'_>) -> RecoveryObservation<'_>| {
+        let mut open = requests_with(RecoveryRequestKind::Restore, None);
         for seconds in [1, 30] {
-            open.observe(&change(observation_at(seconds, &same, Some(&value))));
+            open.update_request_states(&change(observation_at(seconds, &same, Some(&value))));
         }
         violation(&open, 5)
     };
     assert_eq!(after(|it| it), None);
-    let rejected = after(|it| RequestObservation { rejects_restore: true, ..it });
-    assert_eq!(rejected, Some(REJECTION_IS_FINAL));
-    assert_eq!(after(|it| RequestObservation { restore: None, ..it }), Some(REJECTION_IS_FINAL));
+    let rejected = after(|it| RecoveryObservation { rejects_restore: true, ..it });
+    assert_eq!(rejected, Some(REJECTION_IS_FINAL_INVARIANT));
     assert_eq!(
-        after(|it| RequestObservation { rejects_restore: true, is_undisturbed: false, ..it }),
+        after(|it| RecoveryObservation { restore: None, ..it }),
+        Some(REJECTION_IS_FINAL_INVARIANT)
+    );
+    assert_eq!(
+        after(|it| RecoveryObservation { rejects_restore: true, is_undisturbed: false, ..it }),
         None
     );
 }
@@ -69,33 +73,33 @@ fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
 #[test]
 fn a_request_closes_once_a_write_has_reached_its_result() {
     let (mut open, recovered) =
-        (requests_with(RequestKind::QuorumRecovery, None), lineage("1f", 1));
-    open.observe(&observation_at(5, &recovered, None));
-    let after_write = |written, at| RequestObservation {
+        (requests_with(RecoveryRequestKind::QuorumRecovery, None), lineage("1f", 1));
+    open.update_request_states(&observation_at(5, &recovered, None));
+    let after_write = |written, at| RecoveryObservation {
         last_write: Some(Duration::from_secs(written)),
         ..observation_at(at, &recovered, None)
     };
-    open.observe(&after_write(4, 60));
+    open.update_request_states(&after_write(4, 60));
     assert_eq!(violation(&open, 5), None, "the client has not seen the result yet");
-    open.observe(&after_write(6, 61));
-    assert_eq!(violation(&open, 5), Some(NO_UNREQUESTED_LOSS));
+    open.update_request_states(&after_write(6, 61));
+    assert_eq!(violation(&open, 5), Some(NO_UNREQUESTED_LOSS_INVARIANT));
 }
 
 #[test]
 fn reusing_volumes_revokes_the_permission_to_start_empty() {
-    let mut open = requests_with(RequestKind::NewCluster, None);
+    let mut open = requests_with(RecoveryRequestKind::NewCluster, None);
     assert_eq!(violation(&open, 5), None);
-    let floor = Some(MinRevision { revision: 9, because: "the volumes had revision" });
-    let kind = RequestKind::ReuseVolumes;
+    let floor = Some(MinSurvivingRevision { revision: 9, because: "the volumes had revision" });
+    let kind = RecoveryRequestKind::ReuseVolumes;
     open.add(RecoveryRequest::new(kind, "u".to_owned(), floor, lineage("1f", 0)));
-    assert_eq!(violation(&open, 5), Some(KEEPS_REACHABLE_WRITES));
+    assert_eq!(violation(&open, 5), Some(KEEPS_SAVED_WRITES_INVARIANT));
 }
 
 #[test]
 fn clients_resume_once_a_restore_is_withdrawn() {
-    let (mut open, same) = (requests_with(RequestKind::Restore, None), lineage("1f", 0));
-    open.observe(&observation_at(1, &same, None));
+    let (mut open, same) = (requests_with(RecoveryRequestKind::Restore, None), lineage("1f", 0));
+    open.update_request_states(&observation_at(1, &same, None));
     assert!(open.has_open_request(), "the restore may have started");
-    open.observe(&observation_at(30, &same, None));
+    open.update_request_states(&observation_at(30, &same, None));
     assert!(!open.has_open_request());
 }

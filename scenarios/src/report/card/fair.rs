@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::offered::{first_non_portable_sentence, substitute_wait};
+use super::offered::{first_non_portable_line, wait_instead_of_expectation};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
 /// Added to every timeout when scoring operators. Over twice what the slowest known operator needs to add two members.
@@ -35,7 +35,7 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
         Instruction::Do(Action::User(it)) => it.row.words == "delete all PVCs",
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
-    first_non_portable_sentence(scenario).is_none()
+    first_non_portable_line(scenario).is_none()
         && !scenario.instructions().any(is_special)
         && waits.sum::<Duration>() <= MAX_TOTAL_WAIT
 }
@@ -59,7 +59,7 @@ fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instructio
     match &mut expectation {
         // The score card reports both instead: the longest gap in writes, and whether `Available` was true.
         Expectation::NoStall { .. } | Expectation::Condition { .. } => {
-            return substitute_wait(&expectation).into_iter().collect();
+            return wait_instead_of_expectation(&expectation).into_iter().collect();
         }
         Expectation::Members { within, .. }
         | Expectation::NothingLeft { within }
@@ -71,7 +71,9 @@ fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instructio
             if let Some(within) = span_from_duration(more) {
                 let settles = Expectation::Members { count: *count, within };
                 eased.extend(
-                    substitute_wait(&settles).into_iter().chain([Instruction::Expect(settles)]),
+                    wait_instead_of_expectation(&settles)
+                        .into_iter()
+                        .chain([Instruction::Expect(settles)]),
                 );
             }
         }

@@ -12,12 +12,12 @@ use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, Span, UserAction, VolumeRetention,
     actions,
     actions::DataEffect,
-    aliases::{aliases, older_wording},
+    aliases::{aliases, to_older_syntax},
 };
 
-const CANNOT_DOWNGRADE: &str = "downgrades";
-const CANNOT_DELETE_PVCS: &str = "volumes deleted with it";
-const CANNOT_RETAIN_PVCS: &str = "volumes stay when it is deleted";
+const DOWNGRADE_FEATURE_TEXT: &str = "downgrades";
+const DELETE_PVCS_FEATURE_TEXT: &str = "volumes deleted with it";
+const RETAIN_PVCS_FEATURE_TEXT: &str = "volumes stay when it is deleted";
 
 /// The longest wait that is inserted in place of a status check that a third-party operator cannot support. The wait
 /// gives that operator time to start working before the next step.
@@ -62,22 +62,22 @@ pub struct SupportedScenario {
 /// The error when a scenario needs a line that the operator under test does not support. Holds that line.
 #[derive(Debug, thiserror::Error)]
 #[error("not offered: `{0}`")]
-pub struct UnsupportedSentence(pub String);
+pub struct UnsupportedScenarioLine(pub String);
 
 /// Returns the first line of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
-pub fn first_non_portable_sentence(scenario: &Scenario) -> Option<String> {
+pub fn first_non_portable_line(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
     let heading = [
         (cluster.tls, "clients connect over TLS"),
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_template(action).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_adapter_change(action).is_none());
     heading.or_else(|| scenario.instructions().find(is_ours).map(ToString::to_string))
 }
 
-fn required_template(action: &UserAction) -> Option<Option<ClusterChange>> {
+fn required_adapter_change(action: &UserAction) -> Option<Option<ClusterChange>> {
     PORTABLE_ACTIONS.iter().find(|(words, _)| *words == action.row.words).map(|(_, change)| *change)
 }
 
@@ -88,17 +88,17 @@ fn required_template(action: &UserAction) -> Option<Option<ClusterChange>> {
 pub fn reduce_to_supported(
     adapter: &Adapter,
     scenario: &Scenario,
-) -> Result<SupportedScenario, UnsupportedSentence> {
+) -> Result<SupportedScenario, UnsupportedScenarioLine> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (is_unsupported(adapter, CANNOT_DOWNGRADE) && has_downgrade(scenario))
-        .then(|| CANNOT_DOWNGRADE.to_owned());
-    if let Some(sentence) = first_non_portable_sentence(scenario).or(size).or(back) {
-        return Err(UnsupportedSentence(sentence));
+    let back = (is_unsupported(adapter, DOWNGRADE_FEATURE_TEXT) && has_downgrade(scenario))
+        .then(|| DOWNGRADE_FEATURE_TEXT.to_owned());
+    if let Some(sentence) = first_non_portable_line(scenario).or(size).or(back) {
+        return Err(UnsupportedScenarioLine(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
     let retains = scenario.cluster.volumes == VolumeRetention::Kept;
-    let volumes = if retains { CANNOT_RETAIN_PVCS } else { CANNOT_DELETE_PVCS };
+    let volumes = if retains { RETAIN_PVCS_FEATURE_TEXT } else { DELETE_PVCS_FEATURE_TEXT };
     let (mut was_deleted, mut essential) = (false, None);
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
@@ -112,11 +112,11 @@ pub fn reduce_to_supported(
                 && matches!(data, DataEffect::Begins | DataEffect::BeginsAgain)
                 && is_unsupported(adapter, volumes)
             {
-                return Err(UnsupportedSentence(volumes.to_owned()));
+                return Err(UnsupportedScenarioLine(volumes.to_owned()));
             }
             match instruction {
                 Instruction::Expect(it) if !supports_expectation(adapter, &it) => {
-                    step.instructions.extend(substitute_expectation(adapter, &it));
+                    step.instructions.extend(replace_unsupported_check(adapter, &it));
                     unjudged.push(sentence);
                 }
                 Instruction::Do(it)
@@ -128,7 +128,7 @@ pub fn reduce_to_supported(
                     undone.push(sentence);
                 }
                 Instruction::Do(it) if !supports_action(adapter, &it) => {
-                    return Err(UnsupportedSentence(sentence));
+                    return Err(UnsupportedScenarioLine(sentence));
                 }
                 instruction => step.instructions.push(instruction),
             }
@@ -150,7 +150,9 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     let lacks_template = |change: ClusterChange| !adapter.change.contains_key(&change);
     match action {
-        Action::User(action) if required_template(action).flatten().is_some_and(lacks_template) => {
+        Action::User(action)
+            if required_adapter_change(action).flatten().is_some_and(lacks_template) =>
+        {
             false
         }
         Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
@@ -161,8 +163,8 @@ fn supports_action(adapter: &Adapter, action: &Action) -> bool {
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
         _ if is_unsupported(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !is_unsupported(adapter, CANNOT_DELETE_PVCS),
-        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, CANNOT_RETAIN_PVCS),
+        Expectation::NothingLeft { .. } => !is_unsupported(adapter, DELETE_PVCS_FEATURE_TEXT),
+        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, RETAIN_PVCS_FEATURE_TEXT),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -171,20 +173,24 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     }
 }
 
-fn substitute_expectation(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
+fn replace_unsupported_check(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
     let other = match *expectation {
-        Expectation::NothingLeft { within } if is_unsupported(adapter, CANNOT_DELETE_PVCS) => {
+        Expectation::NothingLeft { within }
+            if is_unsupported(adapter, DELETE_PVCS_FEATURE_TEXT) =>
+        {
             Expectation::OnlyVolumesLeft { within }
         }
-        Expectation::OnlyVolumesLeft { within } if is_unsupported(adapter, CANNOT_RETAIN_PVCS) => {
+        Expectation::OnlyVolumesLeft { within }
+            if is_unsupported(adapter, RETAIN_PVCS_FEATURE_TEXT) =>
+        {
             Expectation::NothingLeft { within }
         }
-        _ => return substitute_wait(expectation),
+        _ => return wait_instead_of_expectation(expectation),
     };
     supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
 }
 
-pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> {
+pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<Instruction> {
     let longest = u64::try_from(expectation.max_duration().as_millis()).ok()?;
     Span::from_millis(longest.min(MAX_SUBSTITUTE_WAIT_MS))
         .map(|span| Instruction::Do(Action::Wait(span)))
@@ -192,7 +198,7 @@ pub(super) fn substitute_wait(expectation: &Expectation) -> Option<Instruction> 
 
 /// Whether the scenario line `sentence`, in its current or old wording, starts with an entry of `adapter.cannot`.
 fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
-    let older = older_wording(sentence);
+    let older = to_older_syntax(sentence);
     let mut wordings = older.as_deref().into_iter().chain([sentence]);
     wordings.any(|it| adapter.cannot.iter().any(|words| starts_with_words(it, words)))
 }
@@ -212,7 +218,12 @@ pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
             .map(|row| row.words)
             .chain(faults::all_definitions().map(|row| row.words))
             .chain(aliases().map(|(_, alias)| alias));
-        let others = [CANNOT_DOWNGRADE, CANNOT_DELETE_PVCS, CANNOT_RETAIN_PVCS, "expect <what>"];
+        let others = [
+            DOWNGRADE_FEATURE_TEXT,
+            DELETE_PVCS_FEATURE_TEXT,
+            RETAIN_PVCS_FEATURE_TEXT,
+            "expect <what>",
+        ];
         sentences.chain(others).any(|sentence| {
             let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
             starts_with_words(sentence, words)
@@ -230,7 +241,7 @@ mod tests {
     fn reduce_built_in(
         adapter: &str,
         story: &str,
-    ) -> Result<SupportedScenario, UnsupportedSentence> {
+    ) -> Result<SupportedScenario, UnsupportedScenarioLine> {
         let adapter = Adapter::load(adapter.as_ref()).unwrap();
         assert_eq!(find_invalid_cannot_entry(&adapter), None);
         reduce_to_supported(&adapter, &library::find(story).unwrap().scenario)

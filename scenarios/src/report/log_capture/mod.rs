@@ -19,10 +19,10 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-pub use self::plans::{LoggedPlan, LoggedPlans, take_plans};
+pub use self::plans::{LoggedPlan, LoggedPlans, take_logged_plans};
 
 /// The name under which a violation is reported when the operator logs an error.
-pub(crate) const NO_ERROR_LOGGED_RULE: &str = "the operator reports no bug of its own";
+pub(crate) const NO_ERROR_LOGGED_INVARIANT: &str = "the operator reports no bug of its own";
 
 thread_local! {
     static CAPTURED_ERRORS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -42,7 +42,7 @@ pub fn captured_errors() -> Vec<String> {
 
 /// Returns the capture layer, filtered so that other log events are not even formatted.
 #[must_use]
-pub fn layer<S>() -> impl Layer<S>
+pub fn filtered_capture_layer<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
@@ -74,9 +74,9 @@ impl<S> Filter<S> for ErrorAndPlanFilter {
 impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         if *event.metadata().level() != Level::ERROR {
-            return plans::record(event);
+            return plans::buffer_plan_event(event);
         }
-        let mut text = EventFormatter(String::new());
+        let mut text = LogEventText(String::new());
         event.record(&mut text);
         CAPTURED_ERRORS.with_borrow_mut(|errors| {
             if errors.len() < MAX_CAPTURED_ERRORS {
@@ -86,9 +86,9 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
     }
 }
 
-struct EventFormatter(String);
+struct LogEventText(String);
 
-impl Visit for EventFormatter {
+impl Visit for LogEventText {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         use fmt::Write;
         // Skip the plan, which is long and available by rerunning with logs. Writing to a `String` cannot fail.
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn only_operator_errors_are_captured() {
-        let subscriber = tracing_subscriber::registry().with(layer());
+        let subscriber = tracing_subscriber::registry().with(filtered_capture_layer());
         tracing::subscriber::with_default(subscriber, || {
             tracing::warn!(target: "operator::x", "a warning");
             tracing::error!(target: "kube", "an error from a library");

@@ -12,7 +12,7 @@ thread_local! {
         const { RefCell::new(PlanBuffer { previous: None, pending: VecDeque::new() }) };
 }
 
-/// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_plans`].
+/// The maximum number of buffered plans. It bounds the memory of a thread that never calls [`take_logged_plans`].
 const MAX_BUFFERED_PLANS: usize = 4096;
 
 /// The API calls that each operator action makes, named as in [`CallCounts`](chaos::world::CallCounts).
@@ -65,7 +65,7 @@ impl LoggedPlans {
     /// Returns the plans in `new` whose action makes the API call `call`, oldest first. If there are none, returns
     /// `previous` if its action makes that call.
     #[must_use]
-    pub fn causing_call(&self, call: &str) -> Vec<&LoggedPlan> {
+    pub fn plans_causing(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();
         if !new.is_empty() {
             return new;
@@ -75,7 +75,7 @@ impl LoggedPlans {
 
     /// Returns the plans that the operator followed in this interval: `new`, or `previous` if `new` is empty.
     #[must_use]
-    pub fn in_effect(&self) -> &[LoggedPlan] {
+    pub fn plans_in_effect(&self) -> &[LoggedPlan] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }
     }
 }
@@ -90,7 +90,7 @@ impl LoggedPlan {
 
 /// Takes the plans that the operator has logged on this thread since the last call.
 #[must_use]
-pub fn take_plans() -> LoggedPlans {
+pub fn take_logged_plans() -> LoggedPlans {
     PLAN_BUFFER.with_borrow_mut(|logged| {
         let new: Vec<LoggedPlan> = logged.pending.drain(..).collect();
         let previous = match new.last() {
@@ -106,7 +106,7 @@ pub(super) fn is_planned_event(metadata: &Metadata<'_>) -> bool {
     ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
 }
 
-pub(super) fn record(event: &Event<'_>) {
+pub(super) fn buffer_plan_event(event: &Event<'_>) {
     let mut planned = LoggedPlan::default();
     event.record(&mut planned);
     PLAN_BUFFER.with_borrow_mut(|logged| {
@@ -150,7 +150,7 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt;
 
     use super::*;
-    use crate::report::log_capture::{captured_errors, layer};
+    use crate::report::log_capture::{captured_errors, filtered_capture_layer};
 
     #[test]
     fn every_action_of_the_operator_has_its_calls() {
@@ -159,15 +159,15 @@ mod tests {
 
     #[test]
     fn a_logged_plan_is_taken_once_and_is_not_an_error() {
-        let subscriber = tracing_subscriber::registry().with(layer());
+        let subscriber = tracing_subscriber::registry().with(filtered_capture_layer());
         tracing::subscriber::with_default(subscriber, || {
             let (rule, action, waiting) = (Some("add members"), Some("AddLearner"), None::<&str>);
             tracing::debug!(target: "operator::x", cluster = "demo", rule, action, waiting, "planned");
             tracing::debug!(target: "operator::x", cluster = "demo", action, "not now");
         });
         let plan = LoggedPlan::with_action("add members", "AddLearner");
-        assert_eq!(take_plans(), LoggedPlans { previous: None, new: vec![plan.clone()] });
-        assert_eq!(take_plans(), LoggedPlans { previous: Some(plan), new: Vec::new() });
+        assert_eq!(take_logged_plans(), LoggedPlans { previous: None, new: vec![plan.clone()] });
+        assert_eq!(take_logged_plans(), LoggedPlans { previous: Some(plan), new: Vec::new() });
         assert_eq!(captured_errors(), [""; 0]);
     }
 
@@ -177,8 +177,8 @@ mod tests {
             (LoggedPlan::with_action("a", "AddLearner"), LoggedPlan::with_action("b", "Promote"));
         let new = vec![promote.clone(), LoggedPlan::with_waiting_reason("c", "LearnerStarting")];
         let plans = LoggedPlans { previous: Some(add.clone()), new };
-        assert_eq!(plans.causing_call("MemberPromote"), [&promote]);
-        assert_eq!(plans.causing_call("MemberAdd"), [&add]);
-        assert!(plans.causing_call("MemberRemove").is_empty());
+        assert_eq!(plans.plans_causing("MemberPromote"), [&promote]);
+        assert_eq!(plans.plans_causing("MemberAdd"), [&add]);
+        assert!(plans.plans_causing("MemberRemove").is_empty());
     }
 }

@@ -29,7 +29,7 @@ pub enum RunEvent {
     /// The runner observed the cluster.
     Looked(Box<ClusterSnapshot>),
     /// A user action, a fault or an invariant violation occurred.
-    Marked(Marker),
+    Marked(DiagramMarker),
     Ended(StepReport),
     Episode(Box<Episode>),
     /// A soak run reports its periodic statistics.
@@ -38,7 +38,7 @@ pub enum RunEvent {
 
 /// A user action, fault or violation to highlight in the run's diagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Marker {
+pub struct DiagramMarker {
     /// Time since the start of the run.
     pub at: Duration,
     pub about: MarkerKind,

@@ -5,7 +5,7 @@ mod outcome;
 mod request;
 mod snapshot;
 
-pub use event::{Episode, EventSink, Marker, MarkerKind, RunEvent, SoakProgress};
-pub use outcome::{RunOutcome, RunResult};
+pub use event::{DiagramMarker, Episode, EventSink, MarkerKind, RunEvent, SoakProgress};
+pub use outcome::{RunOutcome, RunOutcomeWithTrace};
 pub use request::{EpisodeGenerator, RunRequest, SoakConfig, WorldKind};
 pub use snapshot::{ClusterSnapshot, PodRole};

@@ -6,7 +6,7 @@ use chaos::{
     Violation,
     history::{History, HistorySummary},
 };
-use simulator::kubernetes::api::ChurnCount;
+use simulator::kubernetes::api::CreateDeleteCounts;
 
 use crate::report::{AdapterNotes, SimulationCost, UntestedFault, Verdict};
 
@@ -31,7 +31,7 @@ pub struct RunOutcome {
     /// Number of injected faults, by fault kind and cluster state.
     pub situations: BTreeMap<String, u64>,
     /// How often each object was created and deleted. Empty if the world does not track this.
-    pub object_counts: BTreeMap<String, ChurnCount>,
+    pub object_counts: BTreeMap<String, CreateDeleteCounts>,
     /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
     pub untested: Vec<UntestedFault>,
     /// How long the run took: simulated time, or real time on a real cluster.
@@ -40,7 +40,7 @@ pub struct RunOutcome {
 
 /// The runner's outcome together with the world's trace and simulation cost.
 #[derive(Clone, Debug)]
-pub struct RunResult {
+pub struct RunOutcomeWithTrace {
     pub outcome: RunOutcome,
     /// Hash of the trace, if the world is deterministic.
     pub trace_hash: Option<u64>,
@@ -50,9 +50,9 @@ pub struct RunResult {
     pub effort: Option<SimulationCost>,
 }
 
-impl RunResult {
+impl RunOutcomeWithTrace {
     #[must_use]
-    pub fn crashed(reason: String, took: Duration) -> Self {
+    pub fn from_crash(reason: String, took: Duration) -> Self {
         let outcome = RunOutcome {
             verdict: Verdict::Crash,
             reason: Some(reason),

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use chaos::{Observation, observation::Condition, world::CallCounts};
 
-use crate::report::log_capture::{LoggedPlans, take_plans};
+use crate::report::log_capture::{LoggedPlans, take_logged_plans};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSnapshot {
@@ -49,8 +49,8 @@ impl ClusterSnapshot {
     pub fn from_observation(observed: &Observation, made: Option<&CallCounts>) -> Self {
         let resource = observed.resource.as_ref();
         let margin = observed.newest_member_list().map(|(_, list)| {
-            let voters = list.voters();
-            let answer = observed.members().filter(|it| voters.contains(&it.id)).count();
+            let voters = list.voter_ids();
+            let answer = observed.member_statuses().filter(|it| voters.contains(&it.id)).count();
             answer as i64 - (voters.len() as i64 / 2 + 1)
         });
         let calls = observed.destructive_calls.iter();
@@ -62,7 +62,7 @@ impl ClusterSnapshot {
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
             writes: made.map(CallCounts::writes_by_kind).unwrap_or_default(),
-            plans: take_plans(),
+            plans: take_logged_plans(),
             destructive_calls: calls.map(|it| it.call.clone()).collect(),
         }
     }

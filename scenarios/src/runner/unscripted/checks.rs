@@ -13,22 +13,22 @@ use super::{
 };
 use crate::{
     client::second_cluster_name,
-    inputs::{TABLE, Yaml},
+    inputs::{INPUT_TABLE, YamlFlowMapping},
     oracles::{advice, objects::FlattenedObjects, spec},
-    report::{TimelineKind, Verdict},
-    runner::expect::unmet_expectation,
+    report::{TimelineEntrySource, Verdict},
+    runner::expect::never_met_failure,
     scenario::{Expectation, Oracle},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An expectation is skipped as impossible once polling has returned [`PollResult::DeadEnd`] for this long. The value
+/// An expectation is skipped as impossible once polling has returned [`ExpectationProgress::DeadEnd`] for this long. The value
 /// must exceed one minute, because the operator waits that long after quorum loss before it recommends a recovery.
-const DEAD_END_TIMEOUT: Duration = Duration::from_secs(150);
+const SKIP_AS_IMPOSSIBLE_AFTER: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
-enum PollResult {
+enum ExpectationProgress {
     Done,
     /// The expectation is not met yet. The text says what is still missing.
     Waiting(String),
@@ -55,7 +55,7 @@ impl ScenarioRun<'_> {
             Oracle::Recovers => self.check_recovers(expectation).await,
             Oracle::Converges => self.check_converges(expectation).await,
             Oracle::BackupSucceeds => self.check_backup_succeeds(expectation).await,
-            Oracle::EditHasEffect(patch) => self.check_edit_effect(expectation, patch).await,
+            Oracle::EditHasEffect(patch) => self.check_patch_has_effect(expectation, patch).await,
             Oracle::SameAsNew => self.check_matches_new_cluster(expectation).await,
         }
     }
@@ -63,7 +63,7 @@ impl ScenarioRun<'_> {
     async fn poll_until_done(
         &mut self,
         expectation: &Expectation,
-        progress: impl AsyncFn(&mut Self) -> Result<PollResult, RunFailure>,
+        progress: impl AsyncFn(&mut Self) -> Result<ExpectationProgress, RunFailure>,
     ) -> StepResult {
         let deadline = self.user.elapsed() + expectation.max_duration();
         let mut dead_end_since = None;
@@ -72,7 +72,9 @@ impl ScenarioRun<'_> {
             let now = self.user.elapsed();
             match progress(self).await? {
                 Done => return Ok(()),
-                DeadEnd(why) if now >= *dead_end_since.get_or_insert(now) + DEAD_END_TIMEOUT => {
+                DeadEnd(why)
+                    if now >= *dead_end_since.get_or_insert(now) + SKIP_AS_IMPOSSIBLE_AFTER =>
+                {
                     let why = format!("the cluster cannot make progress: {why}");
                     self.record_skipped_line(expectation, &why);
                     self.oracles.is_finished = true;
@@ -80,7 +82,7 @@ impl ScenarioRun<'_> {
                 }
                 DeadEnd(_) => {}
                 Waiting(missing) if now >= deadline => {
-                    return Err(unmet_expectation(expectation, &missing));
+                    return Err(never_met_failure(expectation, &missing));
                 }
                 Waiting(_) => dead_end_since = None,
             }
@@ -107,16 +109,16 @@ impl ScenarioRun<'_> {
             let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
                 && observed.pods.iter().all(|pod| pod.ready);
             if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
-                return Ok(run.classify_stall(observed, resource));
+                return Ok(run.dead_end_or_waiting(observed, resource));
             }
-            let needs_copy_by_hand = !run.has_backup()
+            let needs_copy_by_hand = !run.has_completed_backup()
                 && observed.pods.iter().all(|pod| pod.volume_going)
                 && advice::mentions_manual_step(resource, "`etcdctl snapshot save`");
-            let is_served =
-                run.oracles.last_write_time() > Some(began) && run.user.serves_new_client().await;
-            Ok(match (is_served, resource.condition("Available")) {
+            let is_served = run.oracles.last_acked_write_sent_at() > Some(began)
+                && run.user.can_new_client_read().await;
+            Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) => stuck_poll_result(resource),
+                (true, _) => operator_stuck_result(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
@@ -126,15 +128,20 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    fn classify_stall(&self, observed: &Observation, resource: &ObservedCluster) -> PollResult {
-        self.find_dead_end(observed, resource).unwrap_or_else(|| stuck_poll_result(resource))
-    }
-
-    fn find_dead_end(
+    fn dead_end_or_waiting(
         &self,
         observed: &Observation,
         resource: &ObservedCluster,
-    ) -> Option<PollResult> {
+    ) -> ExpectationProgress {
+        self.find_unrecoverable_state(observed, resource)
+            .unwrap_or_else(|| operator_stuck_result(resource))
+    }
+
+    fn find_unrecoverable_state(
+        &self,
+        observed: &Observation,
+        resource: &ObservedCluster,
+    ) -> Option<ExpectationProgress> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
         let object = &oracles.object;
         let has_restore = resource.annotations.contains_key(RESTORE_ANNOTATION)
@@ -162,7 +169,10 @@ impl ScenarioRun<'_> {
             let why = "the status asks for manual steps on external members";
             return Some(DeadEnd(why.to_owned()));
         }
-        if !oracles.is_damaged || self.has_backup() || !NO_QUORUM_REASONS.contains(&reason) {
+        if !oracles.is_damaged
+            || self.has_completed_backup()
+            || !NO_QUORUM_REASONS.contains(&reason)
+        {
             return None;
         }
         self.why_unrecoverable(observed, resource).map(DeadEnd)
@@ -178,7 +188,7 @@ impl ScenarioRun<'_> {
         resource: &ObservedCluster,
     ) -> Option<String> {
         let lasting = observed.pods.iter().filter(|pod| !pod.volume_going);
-        let copies: Vec<_> = lasting.filter(|pod| self.user.has_data(pod)).collect();
+        let copies: Vec<_> = lasting.filter(|pod| self.user.pod_has_etcd_data(pod)).collect();
         if copies.is_empty() {
             return Some("no volume or backup holds the cluster's data".to_owned());
         }
@@ -201,13 +211,13 @@ impl ScenarioRun<'_> {
     async fn check_converges(&mut self, expectation: &Expectation) -> StepResult {
         self.poll_until_done(expectation, async |run| {
             let (observed, resource) = run.observed_cluster()?;
-            let is_ready = resource.condition("Ready") == Some(true)
-                && resource.condition("Progressing") == Some(false);
+            let is_ready = resource.condition_status("Ready") == Some(true)
+                && resource.condition_status("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
                 (Some((reason, _)), _) => DeadEnd(format!("the spec is rejected ({reason})")),
                 (None, Ok(())) if is_ready => Done,
-                (None, _) if awaits_impossible_backup(&run.oracles.object) => DeadEnd(
+                (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
                     "the version change needs a backup, and the simulator does not provide the \
                      configured store"
                         .to_owned(),
@@ -215,25 +225,27 @@ impl ScenarioRun<'_> {
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
                 }
-                (None, _) => run.classify_stall(observed, resource),
+                (None, _) => run.dead_end_or_waiting(observed, resource),
             })
         })
         .await
     }
 
     async fn check_backup_succeeds(&mut self, expectation: &Expectation) -> StepResult {
-        if !TABLE.has_reachable_store(&self.oracles.object["spec"]) {
+        if !INPUT_TABLE.has_reachable_store(&self.oracles.object["spec"]) {
             let why = "the spec has no backup store that the simulator provides";
             self.record_skipped_line(expectation, why);
             return Ok(());
         }
         let name = format!("check-{}", self.user.elapsed().as_millis());
-        let backup = Yaml::from(json!({
+        let backup = YamlFlowMapping::from(json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
             "spec": {"clusterRef": {"name": self.scenario.cluster.name}},
         }));
-        self.with_retries(async |user, cluster| user.apply_manifest(&cluster.name, &backup).await)
-            .await?;
+        self.with_api_retries(async |user, cluster| {
+            user.apply_manifest(&cluster.name, &backup).await
+        })
+        .await?;
         self.poll_until_done(expectation, async |run| {
             let mut backups = run.observed_cluster()?.0.backups.iter();
             Ok(match backups.any(|it| it.name == name && it.content.is_some()) {
@@ -246,20 +258,30 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn flattened_objects(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
-        self.with_retries(async |user, _| user.read_object_settings(cluster).await).await
+    async fn read_cluster_object_settings(
+        &mut self,
+        cluster: &Value,
+    ) -> Result<FlattenedObjects, RunFailure> {
+        self.with_api_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
-    async fn check_edit_effect(&mut self, expectation: &Expectation, patch: &Yaml) -> StepResult {
+    async fn check_patch_has_effect(
+        &mut self,
+        expectation: &Expectation,
+        patch: &YamlFlowMapping,
+    ) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.flattened_objects(&cluster).await?;
-        self.log_entry(TimelineKind::User, format!("user: patch the spec with {patch}"));
+        let before = self.read_cluster_object_settings(&cluster).await?;
+        self.add_timeline_entry(
+            TimelineEntrySource::User,
+            format!("user: patch the spec with {patch}"),
+        );
         self.record_resize();
-        self.with_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
+        self.with_api_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
             .await?;
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.flattened_objects(&cluster).await? != before {
+            Ok(match is_rejected || run.read_cluster_object_settings(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
                     "editing {} changed no object, and the status reports no rejection",
@@ -275,12 +297,13 @@ impl ScenarioRun<'_> {
             (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
         json_path::remove(&mut spec, "bootstrap");
-        let manifest = Yaml::from(json!({
+        let manifest = YamlFlowMapping::from(json!({
             "apiVersion": edited["apiVersion"], "kind": edited["kind"], "metadata": {"name": name}, "spec": spec,
         }));
-        self.with_retries(async |user, _| user.apply_manifest(&name, &manifest).await).await?;
+        self.with_api_retries(async |user, _| user.apply_manifest(&name, &manifest).await).await?;
         self.poll_until_done(expectation, async |run| {
-            let new = run.with_retries(async |user, _| user.cluster_object(&name).await).await?;
+            let new =
+                run.with_api_retries(async |user, _| user.read_cluster_json(&name).await).await?;
             // This matches the scheduler's error text.
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
@@ -289,8 +312,10 @@ impl ScenarioRun<'_> {
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
                 return Ok(Waiting("a new cluster with the same spec does not start".to_owned()));
             };
-            let (edited, new) =
-                (run.flattened_objects(&edited).await?, run.flattened_objects(&new).await?);
+            let (edited, new) = (
+                run.read_cluster_object_settings(&edited).await?,
+                run.read_cluster_object_settings(&new).await?,
+            );
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
                 Waiting(format!("{path} is {edited} after the edits, but {new} in a new cluster"))
             }))
@@ -299,25 +324,26 @@ impl ScenarioRun<'_> {
     }
 }
 
-fn spec_and_status_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
+fn spec_and_status_minor_versions(object: &Value) -> Option<((u16, u16), (u16, u16))> {
     let minor = |part: &str| object[part]["version"].as_str().and_then(parse_major_minor);
     minor("spec").zip(minor("status"))
 }
 
 /// Whether the spec requests an upgrade that skips a minor version, which the operator rejects.
 fn skips_a_minor_release(object: &Value) -> bool {
-    spec_and_status_versions(object).is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
+    spec_and_status_minor_versions(object)
+        .is_some_and(|((_, wanted), (_, running))| wanted > running + 1)
 }
 
 /// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
-fn awaits_impossible_backup(object: &Value) -> bool {
+fn is_blocked_by_missing_store(object: &Value) -> bool {
     object["spec"]["backup"]["store"].is_object()
-        && !TABLE.has_reachable_store(&object["spec"])
-        && spec_and_status_versions(object).is_some_and(|(wanted, running)| wanted != running)
+        && !INPUT_TABLE.has_reachable_store(&object["spec"])
+        && spec_and_status_minor_versions(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Returns `Waiting` for a stuck operator. The text names only a condition's reason, so that equal causes read alike.
-fn stuck_poll_result(resource: &ObservedCluster) -> PollResult {
+fn operator_stuck_result(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))

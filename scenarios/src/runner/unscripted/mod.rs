@@ -17,8 +17,8 @@ use super::{RunFailure, ScenarioRun, StepResult};
 use crate::{
     client::{Cluster, User},
     inputs::placeholder,
-    oracles::{advice, advice::Advice, durability::RequestKind},
-    report::TimelineKind,
+    oracles::{advice, advice::RecommendedCommand, durability::RecoveryRequestKind},
+    report::TimelineEntrySource,
     report::run::MarkerKind,
     scenario::{
         UserAction,
@@ -36,9 +36,16 @@ impl ScenarioRun<'_> {
         self.user.require_simulated_kubernetes("run an unscripted scenario")?;
         if action.is_kind(&ANNOTATE) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
-            let typed =
-                Advice::Annotate { key: action.annotation_key().to_owned(), value: value.clone() };
-            self.annotate(action.annotation_key(), &value, self.is_advised(&typed)).await?;
+            let typed = RecommendedCommand::Annotate {
+                key: action.annotation_key().to_owned(),
+                value: value.clone(),
+            };
+            self.annotate_and_track_request(
+                action.annotation_key(),
+                &value,
+                self.is_recommended_by_status(&typed),
+            )
+            .await?;
             return self.observe().await;
         }
         match action.row.data {
@@ -47,7 +54,8 @@ impl ScenarioRun<'_> {
                 self.deleted = Some(self.user.elapsed());
             }
             DataEffect::GoesBack => {
-                self.track_recovery_request(RequestKind::Restore, action.to_string(), None).await
+                self.track_recovery_request(RecoveryRequestKind::Restore, action.to_string(), None)
+                    .await
             }
             DataEffect::Moves => self.record_resize(),
             _ if action.is_kind(&DELETE_PVCS) || action.is_kind(&DELETE_EXTERNAL_MEMBERS) => {
@@ -57,10 +65,11 @@ impl ScenarioRun<'_> {
         }
         let act =
             async |user: &User, cluster: &Cluster| (action.row.act)(user, cluster, action).await;
-        let is_done = self.attempt_or_skip(action, act).await?;
+        let is_done = self.try_action_or_record_skip(action, act).await?;
         let effect = action.row.data;
         if matches!(effect, DataEffect::Begins | DataEffect::BeginsAgain | DataEffect::Returns) {
-            self.oracles.is_creation_rejected = !is_done && self.oracles.spec.was_pruned();
+            self.oracles.is_creation_rejected =
+                !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
             self.track_recreated_cluster().await?;
             self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
         }
@@ -68,12 +77,12 @@ impl ScenarioRun<'_> {
     }
 
     /// Runs `act` and returns whether it succeeded. On a Kubernetes or etcd error, records `line` as skipped.
-    async fn attempt_or_skip(
+    async fn try_action_or_record_skip(
         &mut self,
         line: &impl ToString,
         act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldOperationError>,
     ) -> Result<bool, RunFailure> {
-        let done = self.with_retries(async |user, cluster| match act(user, cluster).await {
+        let done = self.with_api_retries(async |user, cluster| match act(user, cluster).await {
             Err(
                 error @ (WorldOperationError::Kubernetes { .. } | WorldOperationError::Etcd(_)),
             ) => Ok(Some(error)),
@@ -90,14 +99,17 @@ impl ScenarioRun<'_> {
         &mut self,
         observed: &Observation,
     ) -> Result<Vec<Violation>, RunFailure> {
-        let object =
-            self.with_retries(async |user, cluster| user.cluster_object(&cluster.name).await);
+        let object = self
+            .with_api_retries(async |user, cluster| user.read_cluster_json(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
-        let violations =
-            self.oracles.check_observation(observed, !self.faults.is_healed(), self.user.now());
+        let violations = self.oracles.check_observation(
+            observed,
+            !self.faults.has_no_active_faults(),
+            self.user.now(),
+        );
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
         self.went_back += u32::from(self.oracles.requests.has_pending_restore());
-        let is_serving = self.oracles.is_serving(observed.at);
+        let is_serving = self.oracles.has_recent_acknowledged_write(observed.at);
         let is_there = observed.resource.is_some() || !observed.others.is_empty();
         let can_resume = self.traffic.is_none() && !self.oracles.requests.has_open_request();
         if is_serving && is_there && can_resume {
@@ -109,31 +121,31 @@ impl ScenarioRun<'_> {
     }
 
     /// Acts as a user who follows the status: runs the command that a condition recommends, after the configured delay.
-    pub(super) async fn follow_advice(&mut self) -> StepResult {
+    pub(super) async fn run_recommended_command(&mut self) -> StepResult {
         let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
         else {
             return Ok(());
         };
-        let Some(due) = self.user.due_advice(resource) else { return Ok(()) };
-        let is_current = self.is_advised(&due);
+        let Some(due) = self.user.take_due_advice(resource) else { return Ok(()) };
+        let is_current = self.is_recommended_by_status(&due);
         match &due {
-            Advice::Annotate { key, value } => {
-                if value.contains(placeholder::BACKUP_PLACEHOLDER) && !self.has_backup() {
+            RecommendedCommand::Annotate { key, value } => {
+                if value.contains(placeholder::BACKUP_PLACEHOLDER) && !self.has_completed_backup() {
                     return Ok(());
                 }
                 let value = self.expand_placeholders(value).await?;
                 let command = self.log_followed_advice(format!("annotate {key}={value}"));
-                self.attempt_or_skip(&command, async |user, _| {
+                self.try_action_or_record_skip(&command, async |user, _| {
                     user.prepare_external_members(key).await
                 })
                 .await?;
-                self.annotate(key, &value, is_current).await
+                self.annotate_and_track_request(key, &value, is_current).await
             }
-            Advice::Delete(objects) => {
+            RecommendedCommand::Delete(objects) => {
                 self.record_data_destroyed();
                 for (kind, name) in objects {
                     let command = self.log_followed_advice(format!("delete {kind} {name}"));
-                    self.attempt_or_skip(&command, async |user, _| {
+                    self.try_action_or_record_skip(&command, async |user, _| {
                         user.delete_object(kind, name).await
                     })
                     .await?;
@@ -143,23 +155,25 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn is_advised(&self, command: &Advice) -> bool {
+    fn is_recommended_by_status(&self, command: &RecommendedCommand) -> bool {
         let resource = self.last.iter().flat_map(|observed| &observed.resource);
         resource.flat_map(advice::recommended_commands).any(|it| it == *command)
     }
 
     async fn expand_placeholders(&mut self, text: &str) -> Result<String, RunFailure> {
-        self.with_retries(async |user, cluster| user.expand_placeholders(&cluster.name, text).await)
-            .await
+        self.with_api_retries(async |user, cluster| {
+            user.expand_placeholders(&cluster.name, text).await
+        })
+        .await
     }
 
-    fn has_backup(&self) -> bool {
+    fn has_completed_backup(&self) -> bool {
         self.last.iter().flat_map(|observed| &observed.backups).any(|it| it.content.is_some())
     }
 
     fn log_followed_advice(&mut self, command: String) -> String {
         let what = format!("follows the advice to {command}");
-        self.log_entry(TimelineKind::User, format!("user: {what}"));
+        self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
         self.emit_marker(MarkerKind::User, what, None);
         command
     }

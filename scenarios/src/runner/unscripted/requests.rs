@@ -2,15 +2,15 @@
 //! revision up to which all writes must still survive.
 
 use operator::cluster::identity::{
-    RECOVERY_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
+    RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
 };
 use serde_json::Value;
 
 use super::{RunFailure, ScenarioRun, StepResult};
 use crate::oracles::{
     durability::{
-        MinRevision, RecoveryRequest,
-        RequestKind::{self, NewCluster, QuorumRecovery, Restore, ReuseVolumes},
+        MinSurvivingRevision, RecoveryRequest,
+        RecoveryRequestKind::{self, NewCluster, QuorumRecovery, Restore, ReuseVolumes},
     },
     store::{self, StoredRevisions},
 };
@@ -18,7 +18,7 @@ use crate::oracles::{
 impl ScenarioRun<'_> {
     /// Sets an annotation on the EtcdCluster. If the annotation requests a recovery, records which writes must survive.
     /// `is_advised` says whether a status condition currently recommends this exact annotation.
-    pub(super) async fn annotate(
+    pub(super) async fn annotate_and_track_request(
         &mut self,
         key: &str,
         value: &str,
@@ -27,12 +27,14 @@ impl ScenarioRun<'_> {
         let request = match key {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
-            RECOVERY_ANNOTATION if !is_advised => Some((QuorumRecovery, self.max_voter_revision())),
-            RECOVERY_ANNOTATION => Some((QuorumRecovery, self.recoverable_revision())),
-            RESTORE_ANNOTATION if is_advised => Some((Restore, self.recoverable_revision())),
-            RESTORE_ANNOTATION => Some((Restore, self.restore_min_revision(value).await?)),
+            RECOVER_QUORUM_ANNOTATION if !is_advised => {
+                Some((QuorumRecovery, self.max_voter_revision()))
+            }
+            RECOVER_QUORUM_ANNOTATION => Some((QuorumRecovery, self.min_revision_after_recovery())),
+            RESTORE_ANNOTATION if is_advised => Some((Restore, self.min_revision_after_recovery())),
+            RESTORE_ANNOTATION => Some((Restore, self.min_revision_after_restore(value).await?)),
             USE_VOLUMES_ANNOTATION if is_advised => {
-                Some((ReuseVolumes, self.volume_min_revision(value)))
+                Some((ReuseVolumes, self.min_revision_on_reused_volumes(value)))
             }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
             _ => None,
@@ -45,8 +47,8 @@ impl ScenarioRun<'_> {
             self.track_recovery_request(kind, value.to_owned(), floor).await;
         }
         let command = format!("annotate {key}={value}");
-        self.attempt_or_skip(&command, async |user, cluster| {
-            user.annotate(&cluster.name, key, Some(value.to_owned())).await
+        self.try_action_or_record_skip(&command, async |user, cluster| {
+            user.annotate_cluster(&cluster.name, key, Some(value.to_owned())).await
         })
         .await
         .map(drop)
@@ -54,9 +56,9 @@ impl ScenarioRun<'_> {
 
     pub(super) async fn track_recovery_request(
         &mut self,
-        kind: RequestKind,
+        kind: RecoveryRequestKind,
         value: String,
-        floor: Option<MinRevision>,
+        floor: Option<MinSurvivingRevision>,
     ) {
         self.stop_traffic().await;
         self.went_back += u32::from(kind == Restore);
@@ -69,19 +71,20 @@ impl ScenarioRun<'_> {
         if self.deleted.is_none() {
             return Ok(());
         }
-        let object =
-            self.with_retries(async |user, cluster| user.cluster_object(&cluster.name).await);
+        let object = self
+            .with_api_retries(async |user, cluster| user.read_cluster_json(&cluster.name).await);
         let object = object.await?.unwrap_or_default();
         let restore = &object["spec"]["bootstrap"]["restore"];
         let is_named = restore["from"].as_str().is_some_and(|it| it != "latest");
         let floor = match &restore["to"] {
             _ if restore["cluster"].is_null() || is_named => None,
             // If the store has a gap, the restore has to fail instead of stopping there.
-            Value::Null => self.stored_revisions().map(|it| MinRevision {
+            Value::Null => self.stored_revisions().map(|it| MinSurvivingRevision {
                 revision: it.highest,
                 because: "the latest state in the backup store had revision",
             }),
-            to => self.requested_min_revision(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+            to => self
+                .min_revision_from_user_target(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
@@ -92,20 +95,21 @@ impl ScenarioRun<'_> {
     }
 
     fn stored_revisions(&self) -> Option<StoredRevisions> {
-        store::stored_revisions(&self.user.store_objects(), &self.oracles.lineage)
+        store::stored_revisions(&self.user.read_backup_store(), &self.oracles.lineage)
     }
 
     /// Returns the revision that a recovery must reach: the highest in the backup store or on a responding voter.
-    fn recoverable_revision(&self) -> Option<MinRevision> {
+    fn min_revision_after_recovery(&self) -> Option<MinSurvivingRevision> {
         let because = "the backup store had every write up to revision";
-        let stored =
-            self.stored_revisions().map(|it| MinRevision { revision: it.restorable, because });
+        let stored = self
+            .stored_revisions()
+            .map(|it| MinSurvivingRevision { revision: it.restorable, because });
         stored.max(self.max_voter_revision())
     }
 
-    fn max_voter_revision(&self) -> Option<MinRevision> {
+    fn max_voter_revision(&self) -> Option<MinSurvivingRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
-        let observed = self.last.as_ref().filter(|_| self.faults.is_healed());
+        let observed = self.last.as_ref().filter(|_| self.faults.has_no_active_faults());
         let observed = observed.filter(|it| self.destroyed < Some(it.at));
         let pods =
             observed.iter().flat_map(|observed| &observed.pods).filter(|pod| !pod.volume_going);
@@ -113,41 +117,44 @@ impl ScenarioRun<'_> {
             !member.learner && format!("{:x}", member.cluster) == self.oracles.lineage.cluster_id
         });
         let because = "a surviving member had revision";
-        voters.map(|it| MinRevision { revision: it.revision, because }).max()
+        voters.map(|it| MinSurvivingRevision { revision: it.revision, because }).max()
     }
 
     /// Returns the revision up to which a restore must keep all writes, if known. `value` is the `restore` annotation:
     /// `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
-    async fn restore_min_revision(
+    async fn min_revision_after_restore(
         &mut self,
         value: &str,
-    ) -> Result<Option<MinRevision>, RunFailure> {
+    ) -> Result<Option<MinSurvivingRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.requested_min_revision(revision.parse().ok()));
+            return Ok(self.min_revision_from_user_target(revision.parse().ok()));
         }
-        let backups =
-            self.with_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
+        let backups = self
+            .with_api_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
         let backup = backups.await?.into_iter().find(|it| {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self.requested_min_revision(backup.and_then(|it| it["status"]["revision"].as_i64())))
+        Ok(self
+            .min_revision_from_user_target(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
     /// Returns the user's requested `revision` as the minimum that a restore must reach. Returns `None` if a quorum
     /// recovery has happened, because revision numbers are then reused and no longer identify writes.
-    fn requested_min_revision(&self, revision: Option<i64>) -> Option<MinRevision> {
+    fn min_revision_from_user_target(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
-        Some(MinRevision { revision, because: "the user asked for revision" })
+        Some(MinSurvivingRevision { revision, because: "the user asked for revision" })
     }
 
     /// Returns the revision that must survive if the volumes of cluster `uid` are reused: that of the last acknowledged
     /// write. Returns `None` if `uid` is not the most recent cluster, or if some of its data was destroyed.
-    fn volume_min_revision(&self, uid: &str) -> Option<MinRevision> {
+    fn min_revision_on_reused_volumes(&self, uid: &str) -> Option<MinSurvivingRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
-        (uid == oracles.lineage.uid && !oracles.is_damaged)
-            .then_some(MinRevision { revision: last.revision, because: "the volumes had revision" })
+        (uid == oracles.lineage.uid && !oracles.is_damaged).then_some(MinSurvivingRevision {
+            revision: last.revision,
+            because: "the volumes had revision",
+        })
     }
 }

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::oracles::{
-    durability::{DataLineage, RecoveryRequests, RequestObservation},
-    ledger::Ledger,
+    durability::{DataLineage, RecoveryObservation, RecoveryRequests},
+    ledger::WriteLedger,
     spec::SpecOracle,
 };
 
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
-const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
+const SERVING_IF_WRITTEN_WITHIN: Duration = Duration::from_secs(3);
 
 /// After the operator reports `RestorePending`, it may still start the restore for this long, as its docs state.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
@@ -23,7 +23,7 @@ const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 #[derive(Default)]
 pub(in crate::runner) struct OracleState {
     /// A log of writes from a dedicated client, used to detect lost writes. `None` until the user creates a cluster.
-    pub(super) ledger: Option<Arc<Mutex<Ledger>>>,
+    pub(super) ledger: Option<Arc<Mutex<WriteLedger>>>,
     pub(super) requests: RecoveryRequests,
     pub(super) spec: SpecOracle,
     /// The EtcdCluster at the last observation; `null` while there is none.
@@ -47,8 +47,8 @@ pub(in crate::runner) struct OracleState {
 }
 
 impl OracleState {
-    /// Returns when the most recent acknowledged write in the [`Ledger`] was sent, as time since the run started.
-    pub(super) fn last_write_time(&self) -> Option<Duration> {
+    /// Returns when the most recent acknowledged write in the [`WriteLedger`] was sent, as time since the run started.
+    pub(super) fn last_acked_write_sent_at(&self) -> Option<Duration> {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
 
@@ -57,9 +57,9 @@ impl OracleState {
         self.requests.clear_min_revisions();
     }
 
-    /// Whether the cluster has acknowledged a write within [`RECENT_WRITE_PERIOD`].
-    pub(super) fn is_serving(&self, now: Duration) -> bool {
-        self.last_write_time().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
+    /// Whether the cluster has acknowledged a write within [`SERVING_IF_WRITTEN_WITHIN`].
+    pub(super) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
+        self.last_acked_write_sent_at().is_some_and(|at| at + SERVING_IF_WRITTEN_WITHIN > now)
     }
 
     /// Whether the operator has rejected the requested restore, which must then never start. True for the reason
@@ -73,9 +73,10 @@ impl OracleState {
         let value = self.object["metadata"]["annotations"][RESTORE_ANNOTATION].as_str();
         let target =
             value.and_then(|it| it.split('/').nth(1)?.strip_prefix('@')).unwrap_or_default();
-        let is_future =
-            target.parse().is_ok_and(|to: i64| observed.members().all(|it| it.revision < to))
-                || target.parse().is_ok_and(|to: Timestamp| to > now);
+        let is_future = target
+            .parse()
+            .is_ok_and(|to: i64| observed.member_statuses().all(|it| it.revision < to))
+            || target.parse().is_ok_and(|to: Timestamp| to > now);
         let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE_PERIOD };
         observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)
     }
@@ -88,35 +89,39 @@ impl OracleState {
         now: Timestamp,
     ) -> Vec<Violation> {
         let resource = observed.resource.as_ref();
-        let lineage = lineage_from_status(&self.object, &self.lineage, now);
+        let lineage = data_lineage_from_status(&self.object, &self.lineage, now);
         // Losses first: a request closes as soon as the ledger has seen its result.
         let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
         let mut violations: Vec<_> =
             losses.filter_map(|it| self.requests.check_loss(&it)).collect();
-        violations.extend(self.spec.check(observed, &self.object, has_fault));
+        violations.extend(self.spec.find_spec_violation(observed, &self.object, has_fault));
         let is_running = |it: &ObservedCluster| {
-            it.condition("Available") == Some(true)
+            it.condition_status("Available") == Some(true)
                 && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
         let rejects_restore = self.is_restore_rejected(observed, now);
-        self.requests.observe(&RequestObservation {
+        self.requests.update_request_states(&RecoveryObservation {
             at: observed.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
             restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
             rejects_restore,
-            last_write: self.last_write_time(),
+            last_write: self.last_acked_write_sent_at(),
         });
         if let Some(lineage) = lineage {
             self.lineage = lineage;
         }
-        let releases = observed.members().map(|member| parse_major_minor(&member.version));
+        let releases = observed.member_statuses().map(|member| parse_major_minor(&member.version));
         self.newest_release = releases.fold(self.newest_release, Option::max);
         let is_settled = resource.is_some_and(|it| observed.check_converged(it.wanted).is_ok());
-        let has_served_since = observed
-            .destroyed
-            .is_none_or(|at| self.last_write_time() > Some(at + RECENT_WRITE_PERIOD));
-        if is_settled && has_served_since && self.is_serving(observed.at) && !has_fault {
+        let has_served_since = observed.destroyed.is_none_or(|at| {
+            self.last_acked_write_sent_at() > Some(at + SERVING_IF_WRITTEN_WITHIN)
+        });
+        if is_settled
+            && has_served_since
+            && self.has_recent_acknowledged_write(observed.at)
+            && !has_fault
+        {
             self.is_damaged = false;
         }
         violations
@@ -125,7 +130,7 @@ impl OracleState {
 
 /// Reads the UID, etcd cluster ID and recovery count from the EtcdCluster `object`. If only the ID or the count differs
 /// from `before`, a restore or quorum recovery has happened, and `since` is set to `now`.
-fn lineage_from_status(
+fn data_lineage_from_status(
     object: &Value,
     before: &DataLineage,
     now: Timestamp,

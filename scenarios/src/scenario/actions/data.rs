@@ -4,7 +4,7 @@ use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 pub use crate::compat::scenario_actions_data::*;
 use crate::scenario::{
     cron_schedule,
-    state::{RestoreTargetStage, ensure},
+    state::{RestoreTargetStage, require_or_error},
 };
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
@@ -72,7 +72,7 @@ pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     meaning: "the user restores the last backup into the existing cluster; clients stop until the \
          restore completes",
     tell: |state, _| {
-        ensure(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
+        require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_backup()?;
         state.goes_back = true;
         Ok(())
@@ -89,7 +89,7 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         state.require_cluster()?;
         let seconds = it.duration_arg().duration().as_secs();
-        ensure((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
+        require_or_error((1..=300).contains(&seconds), "the duration must be between 1s and 5m")?;
         state.moment = state.moment.max(Some(RestoreTargetStage::Followed));
         Ok(())
     },
@@ -117,7 +117,7 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
          revision",
     tell: |state, _| {
-        ensure(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
+        require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_restore_target()?;
         state.goes_back = true;
         Ok(())
@@ -138,7 +138,7 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     },
     data: DataEffect::Returns,
     act: |user, cluster, _| {
-        let bootstrap = user.log_bootstrap_spec(&cluster.name);
+        let bootstrap = user.point_in_time_bootstrap_spec(&cluster.name);
         Box::pin(user.create_cluster(cluster, Some(bootstrap)))
     },
     ..ACTION_DEFAULTS
@@ -148,7 +148,7 @@ pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     words: "approve the pending request",
     also: Some("approve the recovery"),
     meaning: "the user approves the recovery that the status recommends after a permanent quorum loss",
-    act: |user, cluster, _| Box::pin(user.approve(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.set_requested_approval(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
@@ -170,7 +170,7 @@ static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
         let first = "add `save the approval command` first";
-        ensure(state.noted, &format!("no approval was saved before this point: {first}"))
+        require_or_error(state.noted, &format!("no approval was saved before this point: {first}"))
     },
     act: |user, cluster, _| Box::pin(user.apply_saved_approval(&cluster.name)),
     ..ACTION_DEFAULTS

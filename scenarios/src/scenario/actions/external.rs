@@ -1,7 +1,7 @@
 //! User actions on things other than the EtcdCluster: EtcdUsers, issuers, other objects, clusters and etcd members.
 
 use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
-use crate::{client::second_cluster_name, scenario::state::ensure};
+use crate::{client::second_cluster_name, scenario::state::require_or_error};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_USER_OBJECT,
@@ -27,7 +27,10 @@ pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
          limit on every pod, and a LimitRange requires 5 GiB per volume",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
-            ensure(!state.own.contains(&own), &format!("a {own} already exists at this point"))?;
+            require_or_error(
+                !state.own.contains(&own),
+                &format!("a {own} already exists at this point"),
+            )?;
             state.own.push(own);
         }
         Ok(())
@@ -55,7 +58,7 @@ pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     meaning: "an application gets a client certificate with access to keys under `tenant/`",
     tell: |state, _| {
         state.require_cluster()?;
-        ensure(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
+        require_or_error(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
         state.tenant = Some(true);
         Ok(())
     },
@@ -120,7 +123,10 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create a second cluster of size <size>",
     meaning: "the user creates a second EtcdCluster, which no fault targets",
     tell: |state, it| {
-        ensure(state.beside.is_none(), "the second cluster exists already at this point")?;
+        require_or_error(
+            state.beside.is_none(),
+            "the second cluster exists already at this point",
+        )?;
         state.beside = Some(it.number());
         Ok(())
     },
@@ -154,7 +160,7 @@ pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
          using it",
     tell: |state, it| {
         state.require_no_cluster()?;
-        ensure(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
+        require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
         state.elsewhere = Some(it.number());
         Ok(())
     },
@@ -187,7 +193,7 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
         state.require_cluster()?;
         let why =
             "there are no external members to remove at this point: the cluster has not joined any";
-        ensure(state.guest, why)?;
+        require_or_error(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
         Ok(())
     },
@@ -201,7 +207,7 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
          lists them",
     tell: |state, it| {
         state.require_cluster()?;
-        ensure(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
+        require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
         state.elsewhere = Some(it.number());
         Ok(())
     },
@@ -215,7 +221,7 @@ pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         let first = RUN_EXTERNAL_CLUSTER.words;
         let why = format!("there are no external members at this point: add `{first}` first");
-        ensure(state.elsewhere > Some(0), &why)?;
+        require_or_error(state.elsewhere > Some(0), &why)?;
         state.elsewhere = Some(0);
         Ok(())
     },

@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect, UserAction};
 use crate::{
-    oracles::advice::AdvicePolicy,
+    oracles::advice::AdviceFollowingPolicy,
     scenario::{
         MAX_CLUSTER_SIZE,
-        state::{ScenarioState, ensure},
+        state::{ScenarioState, require_or_error},
     },
 };
 
@@ -20,10 +20,10 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &ANNOTATE_POD,
     &REMOVE_ANNOTATION,
     &APPLY_MANIFEST,
-    &FOLLOW_ADVICE,
+    &FOLLOW_ALL_STATUS_ADVICE,
     &FOLLOW_URGENT_ADVICE,
     &IGNORE_ADVICE,
-    &REPEAT_ADVICE,
+    &RERUN_LAST_ADVISED_COMMAND,
 ];
 
 pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
@@ -31,33 +31,33 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     meaning: "the user creates the cluster in the scenario header, with this YAML merged into its spec",
     tell: |state, it| {
         state.create_cluster()?;
-        state.guest |= json_path::get(it.yaml().value(), "bootstrap.join").is_some();
-        check_patch(state, it)
+        state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
+        validate_and_track_patch(state, it)
     },
     data: DataEffect::Begins,
-    act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml())),
+    act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     words: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
-    tell: check_patch,
+    tell: validate_and_track_patch,
     data: DataEffect::Moves,
-    act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml())),
+    act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn check_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
+fn validate_and_track_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
     state.require_cluster()?;
     let why = "the YAML is applied to the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`";
-    ensure(action.yaml().value().get("spec").is_none(), why)?;
-    track_size(state, action.yaml().value());
+    require_or_error(action.yaml_argument().value().get("spec").is_none(), why)?;
+    update_size_from_spec(state, action.yaml_argument().value());
     Ok(())
 }
 
 /// Copies the size from `spec` into `state`, so that later `expect N members` lines are validated against it.
-fn track_size(state: &mut ScenarioState, spec: &Value) {
+fn update_size_from_spec(state: &mut ScenarioState, spec: &Value) {
     let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(size) = size.filter(|it| *it <= MAX_CLUSTER_SIZE) {
         state.resize(size);
@@ -70,7 +70,7 @@ pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
     act: |user, cluster, it| {
         Box::pin(async move {
             let value = user.expand_placeholders(&cluster.name, it.annotation_value()).await?;
-            user.annotate(&cluster.name, it.annotation_key(), Some(value)).await
+            user.annotate_cluster(&cluster.name, it.annotation_key(), Some(value)).await
         })
     },
     ..ACTION_DEFAULTS
@@ -89,20 +89,25 @@ pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
 pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
     words: "remove the annotation <key>",
     meaning: "the user removes this annotation from the EtcdCluster, if present",
-    act: |user, cluster, it| Box::pin(user.annotate(&cluster.name, it.annotation_key(), None)),
+    act: |user, cluster, it| {
+        Box::pin(user.annotate_cluster(&cluster.name, it.annotation_key(), None))
+    },
     ..ACTION_DEFAULTS
 };
 
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
     meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side --force-conflicts` does",
-    tell: check_manifest,
-    act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml())),
+    tell: validate_and_track_manifest,
+    act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
-    let manifest = action.yaml().value();
+fn validate_and_track_manifest(
+    state: &mut ScenarioState,
+    action: &UserAction,
+) -> Result<(), String> {
+    let manifest = action.yaml_argument().value();
     let text = |path: &str| json_path::get(manifest, path).and_then(Value::as_str);
     for field in ["apiVersion", "kind", "metadata.name"] {
         text(field).ok_or_else(|| format!("the manifest has no `{field}`"))?;
@@ -113,7 +118,7 @@ fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
     }
     if text("kind") == Some("EtcdCluster") && text("metadata.name") == Some(state.cluster_name()) {
         state.require_cluster()?;
-        track_size(state, &manifest["spec"]);
+        update_size_from_spec(state, &manifest["spec"]);
     }
     Ok(())
 }
@@ -123,12 +128,14 @@ fn check_manifest(state: &mut ScenarioState, action: &UserAction) -> Result<(), 
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
 
-pub(crate) static FOLLOW_ADVICE: ActionDefinition = ActionDefinition {
+pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
     meaning: "from now on the user runs each command that a condition recommends, after this delay",
     act: |user, _, it| {
-        let policy =
-            AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: true };
+        let policy = AdviceFollowingPolicy {
+            delay: it.duration_arg().duration(),
+            approves_maintenance: true,
+        };
         Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
     ..ADVICE_ACTION_DEFAULTS
@@ -138,8 +145,10 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
     meaning: "like `follow all advice`, but the user does not approve maintenance",
     act: |user, _, it| {
-        let policy =
-            AdvicePolicy { delay: it.duration_arg().duration(), approves_maintenance: false };
+        let policy = AdviceFollowingPolicy {
+            delay: it.duration_arg().duration(),
+            approves_maintenance: false,
+        };
         Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
     ..ADVICE_ACTION_DEFAULTS
@@ -152,9 +161,9 @@ pub(crate) static IGNORE_ADVICE: ActionDefinition = ActionDefinition {
     ..ADVICE_ACTION_DEFAULTS
 };
 
-pub(crate) static REPEAT_ADVICE: ActionDefinition = ActionDefinition {
+pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
     words: "rerun the last advised command",
     meaning: "the user repeats the last recommended command, even if no condition recommends it any more",
-    act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.repeat_last())),
+    act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.repeat_last_command())),
     ..ADVICE_ACTION_DEFAULTS
 };

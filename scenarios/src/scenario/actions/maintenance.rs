@@ -4,7 +4,7 @@ use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION
 use serde_json::json;
 
 use super::{ACTION_DEFAULTS, ActionDefinition};
-use crate::scenario::state::ensure;
+use crate::scenario::state::require_or_error;
 
 pub(super) static ACTIONS: &[&ActionDefinition] =
     &[&PAUSE, &RESUME, &REQUIRE_RESTART_APPROVAL, &APPROVE_RESTARTS, &RESTART_ALL];
@@ -18,7 +18,7 @@ pub static PAUSE: ActionDefinition = ActionDefinition {
         Ok(())
     },
     act: |user, cluster, _| {
-        Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, Some("true".to_owned())))
+        Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, Some("true".to_owned())))
     },
     ..ACTION_DEFAULTS
 };
@@ -29,9 +29,12 @@ pub static RESUME: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
         let was_paused = std::mem::replace(&mut state.paused, false);
-        ensure(was_paused, "the cluster is not paused at this point: add `pause the cluster` first")
+        require_or_error(
+            was_paused,
+            "the cluster is not paused at this point: add `pause the cluster` first",
+        )
     },
-    act: |user, cluster, _| Box::pin(user.annotate(&cluster.name, PAUSED_ANNOTATION, None)),
+    act: |user, cluster, _| Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, None)),
     ..ACTION_DEFAULTS
 };
 
@@ -40,7 +43,7 @@ pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
     meaning: "the user sets `spec.maintenance` without a window, and removes any earlier approval",
     act: |user, cluster, it| {
         Box::pin(async move {
-            user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;
+            user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;
             user.change_spec(cluster, it, json!({"maintenance": {"windows": []}})).await
         })
     },
@@ -52,7 +55,7 @@ pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
     meaning: "the user allows restarts of healthy members for one day",
     act: |user, cluster, _| {
         let now = user.now().to_string();
-        Box::pin(user.annotate(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))
+        Box::pin(user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))
     },
     ..ACTION_DEFAULTS
 };

@@ -4,12 +4,12 @@ use serde_json::json;
 
 use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
-use crate::scenario::state::ensure;
+use crate::scenario::state::require_or_error;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &FORCE_APPLY_ORIGINAL,
     &FORCE_APPLY_INVALID,
-    &COPY_BACKUPS,
+    &RECREATE_BACKUP_OBJECTS,
     &SET_POD_QUOTA,
     &REMOVE_POD_QUOTA,
     &CREATE_USER_SERVICE,
@@ -104,7 +104,7 @@ pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static COPY_BACKUPS: ActionDefinition = ActionDefinition {
+pub static RECREATE_BACKUP_OBJECTS: ActionDefinition = ActionDefinition {
     words: "recreate the EtcdBackups without their status",
     meaning: "the EtcdBackups are recreated without status, as after a namespace restore or a copy \
          with `kubectl get -o yaml`",
@@ -118,7 +118,7 @@ pub static SET_POD_QUOTA: ActionDefinition = ActionDefinition {
     meaning: "an administrator creates a ResourceQuota that leaves no room for additional pods",
     tell: |state, _| {
         state.require_cluster()?;
-        ensure(!state.fits, "a pod quota already exists at this point")?;
+        require_or_error(!state.fits, "a pod quota already exists at this point")?;
         state.fits = true;
         Ok(())
     },
@@ -131,7 +131,10 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
     meaning: "the administrator removes the pod quota",
     tell: |state, _| {
         let first = SET_POD_QUOTA.words;
-        ensure(state.fits, &format!("there is no pod quota at this point: add `{first}` first"))?;
+        require_or_error(
+            state.fits,
+            &format!("there is no pod quota at this point: add `{first}` first"),
+        )?;
         state.fits = false;
         Ok(())
     },

@@ -23,12 +23,12 @@ use chaos::world::WorldResult;
 use futures::future::LocalBoxFuture;
 
 use super::{
-    Action, EtcdVersion, Instruction, Span, UserObject, slot::Value, state::ScenarioState,
+    Action, EtcdVersion, Instruction, Span, UserObject, slot::SlotValue, state::ScenarioState,
 };
 pub use crate::compat::scenario_actions::*;
 use crate::{
     client::{Cluster, User},
-    inputs::Yaml,
+    inputs::YamlFlowMapping,
 };
 
 /// The syntax, validation and implementation of one kind of user action.
@@ -92,23 +92,23 @@ pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
 #[derive(Clone, Debug)]
 pub struct UserAction {
     pub row: &'static ActionDefinition,
-    values: Vec<Value>,
+    values: Vec<SlotValue>,
 }
 
 impl ActionDefinition {
     /// Returns the scenario instruction for this action. Use it only for an action that takes no arguments.
     #[must_use]
-    pub fn once(&'static self) -> Instruction {
-        self.with([])
+    pub fn to_instruction(&'static self) -> Instruction {
+        self.with_args([])
     }
 
     /// Returns the scenario instruction for this action, with `values` filling its placeholders in order.
     #[must_use]
-    pub fn with(&'static self, values: impl Into<Vec<Value>>) -> Instruction {
+    pub fn with_args(&'static self, values: impl Into<Vec<SlotValue>>) -> Instruction {
         Instruction::Do(Action::User(self.to_user_action(values)))
     }
 
-    pub(crate) fn to_user_action(&'static self, values: impl Into<Vec<Value>>) -> UserAction {
+    pub(crate) fn to_user_action(&'static self, values: impl Into<Vec<SlotValue>>) -> UserAction {
         UserAction { row: self, values: values.into() }
     }
 }
@@ -123,46 +123,62 @@ impl UserAction {
     /// Returns the numeric argument. The parser guarantees that every slot has a value.
     #[must_use]
     pub fn number(&self) -> u32 {
-        self.find_argument(|it| if let Value::Number(it) = it { Some(*it) } else { None })
-            .unwrap_or(0)
+        self.first_matching_argument(
+            |it| if let SlotValue::Number(it) = it { Some(*it) } else { None },
+        )
+        .unwrap_or(0)
     }
 
     #[must_use]
     pub fn duration_arg(&self) -> Span {
-        let span = self.find_argument(|it| if let Value::Span(it) = it { Some(*it) } else { None });
+        let span = self.first_matching_argument(|it| {
+            if let SlotValue::Span(it) = it { Some(*it) } else { None }
+        });
         span.unwrap_or(Span::SECOND)
     }
 
     #[must_use]
     pub fn version(&self) -> Option<EtcdVersion> {
-        self.find_argument(|it| if let Value::Version(it) = it { Some(*it) } else { None })
+        self.first_matching_argument(
+            |it| if let SlotValue::Version(it) = it { Some(*it) } else { None },
+        )
     }
 
     pub(crate) fn annotation_key(&self) -> &str {
-        self.find_argument(|it| if let Value::Text(it) = it { Some(it.as_str()) } else { None })
-            .unwrap_or("")
+        self.first_matching_argument(|it| {
+            if let SlotValue::Text(it) = it { Some(it.as_str()) } else { None }
+        })
+        .unwrap_or("")
     }
 
     pub(crate) fn annotation_value(&self) -> &str {
-        self.find_argument(|it| if let Value::Quoted(it) = it { Some(it.as_str()) } else { None })
-            .unwrap_or("")
+        self.first_matching_argument(|it| {
+            if let SlotValue::Quoted(it) = it { Some(it.as_str()) } else { None }
+        })
+        .unwrap_or("")
     }
 
     /// Returns the YAML argument: a patch or a manifest.
-    pub(crate) fn yaml(&self) -> &Yaml {
-        static EMPTY: LazyLock<Yaml> = LazyLock::new(|| serde_json::json!({}).into());
-        self.find_argument(|it| if let Value::Yaml(it) = it { Some(it) } else { None })
-            .unwrap_or(&EMPTY)
+    pub(crate) fn yaml_argument(&self) -> &YamlFlowMapping {
+        static EMPTY_YAML: LazyLock<YamlFlowMapping> =
+            LazyLock::new(|| serde_json::json!({}).into());
+        self.first_matching_argument(
+            |it| if let SlotValue::Yaml(it) = it { Some(it) } else { None },
+        )
+        .unwrap_or(&EMPTY_YAML)
     }
 
-    fn find_argument<'a, T>(&'a self, is_it: impl Fn(&'a Value) -> Option<T>) -> Option<T> {
+    fn first_matching_argument<'a, T>(
+        &'a self,
+        is_it: impl Fn(&'a SlotValue) -> Option<T>,
+    ) -> Option<T> {
         self.values.iter().find_map(is_it)
     }
 
     #[must_use]
     pub fn user_object(&self) -> Option<UserObject> {
         match &self.values[..] {
-            [Value::Kind(kind), Value::Text(name)] => {
+            [SlotValue::Kind(kind), SlotValue::Text(name)] => {
                 Some(UserObject { kind: *kind, name: name.clone() })
             }
             _ => None,
@@ -182,7 +198,7 @@ impl fmt::Display for UserAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut values = self.values.iter();
         let words = self.row.words.split(' ').map(|word| match word.starts_with('<') {
-            true => values.next().map_or_else(|| word.to_owned(), Value::to_string),
+            true => values.next().map_or_else(|| word.to_owned(), SlotValue::to_string),
             false => word.to_owned(),
         });
         f.write_str(&words.collect::<Vec<_>>().join(" "))

@@ -1,21 +1,22 @@
 //! The `expect` sentences. Each produces one [`Expectation`].
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
+use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_argument};
 use crate::scenario::{
     Expectation, Oracle,
-    slot::Value::{self, Condition, Number, Span, Text, Truth, Yaml},
+    slot::SlotValue::{self, Condition, Number, Span, Text, Truth, Yaml},
 };
 
 pub(super) static SENTENCES: &[Sentence] = &[
-    sentence_with_slots(
+    expectation_with_args(
         "expect <size> members|member within <duration>",
         "the cluster has this many healthy voters, all agree on the membership, and the status \
          matches",
         |values| {
-            count_and_span(values).map(|(count, within)| Expectation::Members { count, within })
+            count_and_duration_arguments(values)
+                .map(|(count, within)| Expectation::Members { count, within })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect <size> members|member",
         "same as `expect SIZE members within 5m`",
         |values| {
@@ -23,36 +24,40 @@ pub(super) static SENTENCES: &[Sentence] = &[
             Some(Expectation::Members { count: *count, within: chaos::Span::from_millis(300_000)? })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect <size> members|member for <duration>",
         "the cluster keeps this many healthy voters, unchanged for the whole duration",
         |values| {
-            count_and_span(values).map(|(count, lasting)| Expectation::Stays { count, lasting })
+            count_and_duration_arguments(values)
+                .map(|(count, lasting)| Expectation::Stays { count, lasting })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the second cluster at size <size> within <duration>",
         "the second cluster has this many healthy voters, and its status matches",
         |values| {
-            count_and_span(values).map(|(count, within)| Expectation::Beside { count, within })
+            count_and_duration_arguments(values)
+                .map(|(count, within)| Expectation::Beside { count, within })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect nothing is left within <duration>",
         "the cluster and all its objects are deleted, including its volumes",
-        |values| single_duration(values).map(|within| Expectation::NothingLeft { within }),
+        |values| only_duration_argument(values).map(|within| Expectation::NothingLeft { within }),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect only volumes are left within <duration>",
         "the cluster and all its objects are deleted, except its volumes",
-        |values| single_duration(values).map(|within| Expectation::OnlyVolumesLeft { within }),
+        |values| {
+            only_duration_argument(values).map(|within| Expectation::OnlyVolumesLeft { within })
+        },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect <condition> is <truth> within <duration>",
         "the status condition has this value",
         parse_condition,
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect <condition> within <duration>",
         "the status condition is True",
         |values| {
@@ -60,112 +65,116 @@ pub(super) static SENTENCES: &[Sentence] = &[
             Some(Expectation::Condition { kind: *kind, holds: true, within: *within })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect a complete backup within <duration>",
         "the most recently requested backup is in the backup store",
-        |values| single_duration(values).map(|within| Expectation::BackedUp { within }),
+        |values| only_duration_argument(values).map(|within| Expectation::BackedUp { within }),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
         "the message of the most recently requested EtcdBackup contains this text",
         |values| {
-            text_and_span(values).map(|(text, within)| Expectation::BackupNames { text, within })
+            text_and_duration_arguments(values)
+                .map(|(text, within)| Expectation::BackupNames { text, within })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the cluster is restored within <duration>",
         "the latest backup has replaced the cluster's data, and clients are served again",
-        |values| single_duration(values).map(|within| Expectation::Restored { within }),
+        |values| only_duration_argument(values).map(|within| Expectation::Restored { within }),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the restore target is archived within <duration>",
         "the status reports that point-in-time recovery covers the time since `record a restore \
          target`",
-        |values| single_duration(values).map(|within| Expectation::MomentStored { within }),
+        |values| only_duration_argument(values).map(|within| Expectation::MomentStored { within }),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect a drill passes within <duration>",
         "the status reports one more successful drill (restore test); allow for the schedule \
          interval plus a minute",
-        |values| single_duration(values).map(|within| Expectation::Drilled { within }),
+        |values| only_duration_argument(values).map(|within| Expectation::Drilled { within }),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the EtcdUser can access only its keys within <duration>",
         "etcd lets the EtcdUser write keys under `tenant/` and no others",
         |values| parse_etcd_user_access(values, true),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the EtcdUser has no access within <duration>",
         "etcd rejects all writes with the deleted EtcdUser's certificate",
         |values| parse_etcd_user_access(values, false),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the status mentions <title> within <duration>",
         "the reason or message of a status condition contains this text",
         |values| {
-            text_and_span(values).map(|(text, within)| Expectation::StatusNames { text, within })
+            text_and_duration_arguments(values)
+                .map(|(text, within)| Expectation::StatusNames { text, within })
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect no write stalled longer than <duration>",
         "since this step began, no gap between acknowledged writes exceeded the duration",
-        |values| single_duration(values).map(|longest| Expectation::NoStall { longest }),
+        |values| only_duration_argument(values).map(|longest| Expectation::NoStall { longest }),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the cluster recovers within <duration>",
         "all members agree and a new client is served, unless no copy of the data is left or a condition rejects the restore",
-        |values| parse_oracle(Oracle::Recovers, values),
+        |values| build_oracle_expectation(Oracle::Recovers, values),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the cluster converges within <duration>",
         "the cluster is Ready with its current spec, unless a condition rejects the spec",
-        |values| parse_oracle(Oracle::Converges, values),
+        |values| build_oracle_expectation(Oracle::Converges, values),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect a new backup succeeds within <duration>",
         "the user creates an EtcdBackup, which must complete if the spec names a store that exists",
-        |values| parse_oracle(Oracle::BackupSucceeds, values),
+        |values| build_oracle_expectation(Oracle::BackupSucceeds, values),
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the patch <yaml> has an effect within <duration>",
         "the user patches the spec; then an object of the cluster must change, or a condition must reject the spec",
         |values| match values {
-            [Yaml(patch), rest @ ..] => parse_oracle(Oracle::EditHasEffect(patch.clone()), rest),
+            [Yaml(patch), rest @ ..] => {
+                build_oracle_expectation(Oracle::EditHasEffect(patch.clone()), rest)
+            }
             _ => None,
         },
     ),
-    sentence_with_slots(
+    expectation_with_args(
         "expect the same objects as a new cluster within <duration>",
         "the user creates a second cluster with the current spec; both must have the same Kubernetes objects",
-        |values| parse_oracle(Oracle::SameAsNew, values),
+        |values| build_oracle_expectation(Oracle::SameAsNew, values),
     ),
-    fixed_sentence(
+    expectation_without_args(
         "expect every acknowledged write is readable",
         "every write that was acknowledged to a client can be read back",
         Expectation::WritesReadable,
     ),
-    fixed_sentence(
+    expectation_without_args(
         "expect all members have the same data",
         "all members report the same hash of their keys and history at the same revision",
         Expectation::SameData,
     ),
-    fixed_sentence(
+    expectation_without_args(
         "expect the backed-up data is readable",
         "the cluster has the keys that were recorded before the latest backup",
         Expectation::BackupReadable,
     ),
-    fixed_sentence(
+    expectation_without_args(
         "expect the restore target is readable",
         "every key recorded by `record a restore target` exists, with the recorded value or a later \
          client write",
         Expectation::MomentReadable,
     ),
-    fixed_sentence(
+    expectation_without_args(
         "expect the user's own objects are untouched",
         "none of the user's own objects was modified, adopted or deleted",
         Expectation::OwnUntouched,
     ),
-    fixed_sentence(
+    expectation_without_args(
         "expect no invariant was violated",
         "no invariant was violated at any time in the run so far",
         Expectation::NoViolation,
@@ -173,7 +182,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
 ];
 
 /// Defines an `expect` line that has no arguments and no timeout. It is valid in a step and in the `finally` section.
-const fn fixed_sentence(
+const fn expectation_without_args(
     form: &'static str,
     meaning: &'static str,
     expectation: Expectation,
@@ -182,31 +191,31 @@ const fn fixed_sentence(
     Sentence::new(form, &[FileSection::Step, FileSection::End], meaning, make)
 }
 
-const fn sentence_with_slots(
+const fn expectation_with_args(
     form: &'static str,
     meaning: &'static str,
-    make: fn(&[Value]) -> Option<Expectation>,
+    make: fn(&[SlotValue]) -> Option<Expectation>,
 ) -> Sentence {
     Sentence::new(form, &[FileSection::Step], meaning, StatementBuilder::Expectation(make))
 }
 
-fn parse_oracle(oracle: Oracle, values: &[Value]) -> Option<Expectation> {
-    single_duration(values).map(|within| Expectation::Oracle { oracle, within })
+fn build_oracle_expectation(oracle: Oracle, values: &[SlotValue]) -> Option<Expectation> {
+    only_duration_argument(values).map(|within| Expectation::Oracle { oracle, within })
 }
 
-fn count_and_span(values: &[Value]) -> Option<(u32, chaos::Span)> {
+fn count_and_duration_arguments(values: &[SlotValue]) -> Option<(u32, chaos::Span)> {
     if let [Number(count), Span(span)] = values { Some((*count, *span)) } else { None }
 }
 
-fn parse_condition(values: &[Value]) -> Option<Expectation> {
+fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
     let [Condition(kind), Truth(holds), Span(within)] = values else { return None };
     Some(Expectation::Condition { kind: *kind, holds: *holds, within: *within })
 }
 
-fn parse_etcd_user_access(values: &[Value], admitted: bool) -> Option<Expectation> {
-    single_duration(values).map(|within| Expectation::Tenant { admitted, within })
+fn parse_etcd_user_access(values: &[SlotValue], admitted: bool) -> Option<Expectation> {
+    only_duration_argument(values).map(|within| Expectation::Tenant { admitted, within })
 }
 
-fn text_and_span(values: &[Value]) -> Option<(String, chaos::Span)> {
+fn text_and_duration_arguments(values: &[SlotValue]) -> Option<(String, chaos::Span)> {
     if let [Text(text), Span(span)] = values { Some((text.clone(), *span)) } else { None }
 }

@@ -4,18 +4,18 @@ use std::{borrow::Cow, sync::LazyLock};
 
 use chaos::{
     faults::{Fault, FaultDefinition, ScheduledFault, all_definitions},
-    targeting::{FaultTrigger, TriggerSituation},
+    targeting::{AwaitedClusterState, FaultTrigger},
 };
 
 use super::{FileSection, Sentence, Statement, StatementBuilder};
-use crate::scenario::{Action, faults::fill_slots, slot::Value};
+use crate::scenario::{Action, faults::fault_with_arguments, slot::SlotValue};
 
 static FAULT_SENTENCES: LazyLock<Vec<Sentence>> =
     LazyLock::new(|| all_definitions().map(sentence_for_fault).collect());
 
 /// Patterns of the form `when <situation> : <fault>`.
 static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
-    let announced = TriggerSituation::ALL.iter().map(|(words, situation)| Sentence {
+    let announced = AwaitedClusterState::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
         places: &[FileSection::Step],
         meaning: "injects the fault as soon as this situation is observed; the step continues without waiting",
@@ -33,15 +33,15 @@ fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
     Sentence::new(row.words, &[FileSection::Step], row.cause, make)
 }
 
-pub(super) fn immediate_fault_statement(kind: Fault, values: &[Value]) -> Option<Statement> {
-    fill_slots(kind, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
+pub(super) fn immediate_fault_statement(kind: Fault, values: &[SlotValue]) -> Option<Statement> {
+    fault_with_arguments(kind, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
 }
 
 pub(super) fn conditional_fault_statement(
-    situation: TriggerSituation,
-    values: &[Value],
+    situation: AwaitedClusterState,
+    values: &[SlotValue],
 ) -> Option<Statement> {
-    let [Value::Fault(fault)] = values else { return None };
+    let [SlotValue::Fault(fault)] = values else { return None };
     Some(fault_statement(FaultTrigger::When(situation), *fault))
 }
 

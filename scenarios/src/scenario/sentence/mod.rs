@@ -14,7 +14,8 @@ use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
-    Action, Cluster, Expectation, Setting, Span, Traffic, actions, aliases::aliases, slot::Value,
+    Action, Cluster, EnvironmentSetting, Expectation, Span, Traffic, actions, aliases::aliases,
+    slot::SlotValue,
 };
 pub use crate::compat::scenario_sentence::*;
 
@@ -48,7 +49,7 @@ pub enum Statement {
     Mesh,
     /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
-    Environment(Setting),
+    Environment(EnvironmentSetting),
     /// The `unscripted` line: actions may overlap, and the run is judged by general checks instead of exact ones.
     Unscripted,
     Step(String),
@@ -73,14 +74,14 @@ pub struct Sentence {
 pub(super) enum StatementBuilder {
     /// A fixed statement that takes no values.
     Always(Statement),
-    Statement(fn(&[Value]) -> Option<Statement>),
-    Action(fn(&[Value]) -> Option<Action>),
+    Statement(fn(&[SlotValue]) -> Option<Statement>),
+    Action(fn(&[SlotValue]) -> Option<Action>),
     User(&'static actions::ActionDefinition),
-    Expectation(fn(&[Value]) -> Option<Expectation>),
+    Expectation(fn(&[SlotValue]) -> Option<Expectation>),
     /// Builds a fault by copying this one and setting its target, duration and other arguments from the line.
     Fault(Fault),
     /// Builds the statement for a `when <situation> : <fault>` line. The fault starts once this situation is observed.
-    When(chaos::targeting::TriggerSituation),
+    When(chaos::targeting::AwaitedClusterState),
 }
 
 impl Sentence {
@@ -99,7 +100,7 @@ impl Sentence {
     }
 
     /// Builds the statement, or returns `None` if `values` do not match the sentence's slots.
-    pub(super) fn build_statement(&self, values: &[Value]) -> Option<Statement> {
+    pub(super) fn build_statement(&self, values: &[SlotValue]) -> Option<Statement> {
         match &self.make {
             StatementBuilder::Always(statement) => Some(statement.clone()),
             StatementBuilder::Statement(make) => make(values),
@@ -153,8 +154,8 @@ pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
     written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])
 }
 
-fn single_duration(values: &[Value]) -> Option<Span> {
-    if let [Value::Span(span)] = values { Some(*span) } else { None }
+fn only_duration_argument(values: &[SlotValue]) -> Option<Span> {
+    if let [SlotValue::Span(span)] = values { Some(*span) } else { None }
 }
 
 /// Formats a sentence pattern for help output, such as `expect SIZE members within DURATION`.

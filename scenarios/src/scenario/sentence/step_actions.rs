@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 
 use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, single_duration};
+use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_argument};
 use crate::scenario::{
     Action, actions,
     actions::{action_definitions, external::CREATE_USER_OBJECT},
-    slot::{Value, Value::Text},
+    slot::{SlotValue, SlotValue::Text},
 };
 
 static SENTENCES: &[Sentence] = &[
@@ -23,13 +23,13 @@ static SENTENCES: &[Sentence] = &[
         "wait <duration>",
         &[FileSection::Step],
         "waits for the duration",
-        StatementBuilder::Action(|values| single_duration(values).map(Action::Wait)),
+        StatementBuilder::Action(|values| only_duration_argument(values).map(Action::Wait)),
     ),
     Sentence::new(
         "wait for <duration>",
         &[FileSection::Step],
         "same as `wait DURATION`",
-        StatementBuilder::Action(|values| single_duration(values).map(Action::Wait)),
+        StatementBuilder::Action(|values| only_duration_argument(values).map(Action::Wait)),
     ),
     Sentence::new(
         "in <duration> : <fault>",
@@ -77,20 +77,20 @@ fn user_action_sentence(row: &'static actions::ActionDefinition, form: &'static 
     Sentence::new(form, places, row.meaning, StatementBuilder::User(row))
 }
 
-fn parse_step(values: &[Value]) -> Option<Statement> {
+fn parse_step(values: &[SlotValue]) -> Option<Statement> {
     if let [Text(title)] = values { Some(Statement::Step(title.clone())) } else { None }
 }
 
-fn parse_delayed_fault(values: &[Value]) -> Option<Action> {
-    let [Value::Span(span), Value::Fault(fault)] = values else { return None };
+fn parse_delayed_fault(values: &[SlotValue]) -> Option<Action> {
+    let [SlotValue::Span(span), SlotValue::Fault(fault)] = values else { return None };
     let (trigger, fault) = (FaultTrigger::In(*span), *fault);
     Some(Action::Strike(ScheduledFault { trigger, fault }))
 }
 
-fn parse_repeated_fault(values: &[Value]) -> Option<Action> {
+fn parse_repeated_fault(values: &[SlotValue]) -> Option<Action> {
     let (span, times, fault) = match values {
-        [Value::Span(span), Value::Fault(fault)] => (span, None, fault),
-        [Value::Span(span), Value::Number(times), Value::Fault(fault)] => {
+        [SlotValue::Span(span), SlotValue::Fault(fault)] => (span, None, fault),
+        [SlotValue::Span(span), SlotValue::Number(times), SlotValue::Fault(fault)] => {
             (span, Some(*times), fault)
         }
         _ => return None,

@@ -16,13 +16,13 @@ use super::{KubeOptions, kube_setup_error};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A Kubernetes client, with the configuration and options that it was built from.
-pub(crate) struct Connection {
+pub(crate) struct KubeConnection {
     pub(crate) config: Config,
     pub(crate) kube: Client,
     options: KubeOptions,
 }
 
-impl Connection {
+impl KubeConnection {
     pub(crate) async fn open(options: &KubeOptions) -> Result<Self, WorldSetupError> {
         let config = load_config(options).await;
         let mut config = config.map_err(|error| {

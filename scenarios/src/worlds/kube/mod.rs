@@ -20,9 +20,10 @@ pub(super) mod run;
 pub(crate) mod sampler;
 mod world;
 
+pub use crate::compat::worlds_kube::*;
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
-pub use options::{KubeOptions, OperatorChoice, ReachChoice};
+pub use options::{KubeOptions, OperatorChoice, PodAccessChoice};
 
 fn kube_setup_error(doing: &str, error: &kube::Error) -> WorldSetupError {
-    super::failed_to(doing, format_error_chain(error))
+    super::world_setup_error(doing, format_error_chain(error))
 }

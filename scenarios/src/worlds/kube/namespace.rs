@@ -32,7 +32,7 @@ pub(crate) struct RunNamespace {
 
 impl RunNamespace {
     /// Uses the existing namespace `given`, or creates a temporary one if that is `None`.
-    pub(crate) async fn use_or_create(
+    pub(crate) async fn use_existing_or_create_temp(
         kube: &Client,
         given: Option<&str>,
     ) -> Result<Self, WorldSetupError> {

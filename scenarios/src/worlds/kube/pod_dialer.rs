@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use tokio::{net::TcpStream, sync::OnceCell, time::timeout};
 use tonic::transport;
 
-use super::{ReachChoice, connection::Connection, port_forward::PortForwarder};
+use super::{PodAccessChoice, connection::KubeConnection, port_forward::PortForwarder};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
@@ -65,11 +65,15 @@ pub(crate) struct PodDialer {
 
 impl PodDialer {
     /// Starts watching pods, EndpointSlices and nodes.
-    pub(crate) fn start(connection: &Connection, namespace: &str, choice: ReachChoice) -> Self {
+    pub(crate) fn start(
+        connection: &KubeConnection,
+        namespace: &str,
+        choice: PodAccessChoice,
+    ) -> Self {
         let mode = match choice {
-            ReachChoice::Auto => OnceCell::new(),
-            ReachChoice::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
-            ReachChoice::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
+            PodAccessChoice::Auto => OnceCell::new(),
+            PodAccessChoice::Direct => OnceCell::new_with(Some(PodAccessMode::Direct)),
+            PodAccessChoice::Forward => OnceCell::new_with(Some(PodAccessMode::Forward)),
         };
         Self {
             pods: spawn_reflector(Api::namespaced(connection.kube.clone(), namespace)),
@@ -87,7 +91,7 @@ impl PodDialer {
     }
 
     /// Returns the UID and IP of each pod that has an IP, sorted by pod name.
-    pub(crate) fn pod_ips(&self) -> Vec<(String, IpAddr)> {
+    pub(crate) fn pod_uids_and_ips(&self) -> Vec<(String, IpAddr)> {
         let mut pods = self.pods.state();
         pods.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
         let address = |pod: &Pod| pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok();

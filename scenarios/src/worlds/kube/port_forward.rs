@@ -63,14 +63,14 @@ impl PortForwarder {
             known.retain(|_, it| {
                 it.peek().is_none_or(|it| it.as_ref().is_ok_and(|it| it.is_running()))
             });
-            let start = || self.start(pod, port);
+            let start = || self.start_kubectl_forward(pod, port);
             known.entry((uid.to_owned(), port)).or_insert_with(start).clone()
         };
         starting.await.map(|forwarding| forwarding.at)
     }
 
     /// Starts `kubectl port-forward` in a separate task, so that it continues even if one waiting caller times out.
-    fn start(&self, pod: &str, port: u16) -> PendingForward {
+    fn start_kubectl_forward(&self, pod: &str, port: u16) -> PendingForward {
         let mut command = Command::new("kubectl");
         command
             .args(&self.arguments)

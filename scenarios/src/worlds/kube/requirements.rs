@@ -24,7 +24,10 @@ const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 const DEFAULT_CLASS_ANNOTATION: &str = "storageclass.kubernetes.io/is-default-class";
 
-pub(crate) async fn check(kube: &Client, setup: &KubernetesSetup) -> Result<(), WorldSetupError> {
+pub(crate) async fn check_scenario_requirements(
+    kube: &Client,
+    setup: &KubernetesSetup,
+) -> Result<(), WorldSetupError> {
     if let Some(what) = add_on_sentences(setup.installed).first() {
         return Err(WorldSetupError(format!(
             "the world `kube` cannot do this: {what}: add-ons are never installed in a real \

@@ -25,7 +25,7 @@ use tokio::{
 
 use super::{
     KubeOptions,
-    connection::Connection,
+    connection::KubeConnection,
     host_commands::HostCommandTable,
     namespace::RunNamespace,
     operator::Operator,
@@ -35,13 +35,13 @@ use super::{
     world::KubeWorld,
 };
 use crate::{
-    client::{OBJECTS_WITH_PVCS, User},
+    client::{NON_CLUSTER_PVC_OWNER_NAMES, User},
     report::{
-        TimelineEntry, TimelineKind, Verdict,
-        run::{EventSink, RunEvent, RunRequest, RunResult},
+        TimelineEntry, TimelineEntrySource, Verdict,
+        run::{EventSink, RunEvent, RunOutcomeWithTrace, RunRequest},
     },
     runner,
-    worlds::failed_to,
+    worlds::world_setup_error,
 };
 
 /// How long a run may continue after SIGINT or SIGTERM. Without a limit, a frozen API server could block it forever.
@@ -57,9 +57,9 @@ pub fn run(
     commands: &HostCommandTable,
     request: &RunRequest,
     events: EventSink<'_>,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| failed_to("start the world", error))?;
+    let runtime = runtime.map_err(|error| world_setup_error("start the world", error))?;
     let result = runtime.block_on(run_with_cleanup(options, commands, request, events));
     // Do not wait for watches that are stuck on an unresponsive API server.
     runtime.shutdown_background();
@@ -71,14 +71,15 @@ async fn run_with_cleanup(
     commands: &HostCommandTable,
     request: &RunRequest,
     events: EventSink<'_>,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let scenario = &request.scenario;
     // Listen before creating anything, so that a signal during setup is not lost.
     let mut signals = SignalListener::listen()?;
-    let connection = Connection::open(options).await?;
-    requirements::check(&connection.kube, &scenario.surroundings).await?;
+    let connection = KubeConnection::open(options).await?;
+    requirements::check_scenario_requirements(&connection.kube, &scenario.surroundings).await?;
     let namespace =
-        RunNamespace::use_or_create(&connection.kube, options.namespace.as_deref()).await?;
+        RunNamespace::use_existing_or_create_temp(&connection.kube, options.namespace.as_deref())
+            .await?;
     namespace
         .check_cluster_name_is_free(&scenario.cluster.name, request.adapter.as_deref())
         .await?;
@@ -93,9 +94,9 @@ async fn run_with_cleanup(
                 AssertUnwindSafe(run_scenario(&connection, &namespace, parts, events, request));
             let mut outcome = tokio::select! {
                 outcome = running.catch_unwind() => outcome,
-                () = wait_for_interrupt(&mut signals, &world.interrupted) => Ok(Ok(RunResult::crashed("the run was interrupted".to_owned(), Duration::ZERO))),
+                () = wait_for_interrupt(&mut signals, &world.interrupted) => Ok(Ok(RunOutcomeWithTrace::from_crash("the run was interrupted".to_owned(), Duration::ZERO))),
             };
-            if let Ok(Ok(RunResult { outcome, .. })) = &mut outcome {
+            if let Ok(Ok(RunOutcomeWithTrace { outcome, .. })) = &mut outcome {
                 outcome.interrupted =
                     outcome.verdict == Verdict::Crash && world.interrupted.load(Ordering::Relaxed);
             }
@@ -111,7 +112,7 @@ async fn run_with_cleanup(
         eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
         let cleaned = tokio::select! {
-            cleaned = namespace.clean_up(&scenario.cluster.name, &OBJECTS_WITH_PVCS, request.adapter.as_deref()) => cleaned,
+            cleaned = namespace.clean_up(&scenario.cluster.name, &NON_CLUSTER_PVC_OWNER_NAMES, request.adapter.as_deref()) => cleaned,
             () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
         };
         if let Err(why) = cleaned {
@@ -124,7 +125,7 @@ async fn run_with_cleanup(
 async fn set_up_world(
     options: &KubeOptions,
     commands: &HostCommandTable,
-    connection: &Connection,
+    connection: &KubeConnection,
     namespace: &RunNamespace,
     RunRequest { scenario, adapter, .. }: &RunRequest,
 ) -> Result<(Arc<KubeWorld>, User), WorldSetupError> {
@@ -157,25 +158,25 @@ async fn set_up_world(
 }
 
 async fn run_scenario(
-    connection: &Connection,
+    connection: &KubeConnection,
     namespace: &RunNamespace,
     (world, user): (&KubeWorld, &User),
     events: EventSink<'_>,
     request: &RunRequest,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let log = |events: EventSink<'_>, what: String| {
         let at = world.clock.elapsed();
-        events(RunEvent::Happened(TimelineEntry { at, what, kind: TimelineKind::Other }));
+        events(RunEvent::Happened(TimelineEntry { at, what, kind: TimelineEntrySource::Other }));
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
     log(events, format!("{server}, namespace {}; {operator}", namespace.name));
     let outcome = runner::run_request(user, request, events).await;
-    log(events, sampling_summary(world));
-    Ok(RunResult { outcome, trace_hash: None, trace: Vec::new(), effort: None })
+    log(events, describe_sampling_results(world));
+    Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
 /// Summarizes the status samples, and how the pods were reached.
-fn sampling_summary(world: &KubeWorld) -> String {
+fn describe_sampling_results(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     let mode = match world.dialer.access_mode() {
         Some(PodAccessMode::Direct) => "directly by IP address",
@@ -208,8 +209,9 @@ struct SignalListener {
 
 impl SignalListener {
     fn listen() -> Result<Self, WorldSetupError> {
-        let listen =
-            |kind| signal(kind).map_err(|error| failed_to("install signal handlers", error));
+        let listen = |kind| {
+            signal(kind).map_err(|error| world_setup_error("install signal handlers", error))
+        };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,

@@ -69,7 +69,7 @@ async fn run_sampling_loop(
     adapter: Option<Arc<Adapter>>,
     results: Arc<Mutex<SamplingResults>>,
 ) {
-    let mut checker = SampleChecker::default();
+    let mut checker = ReadyCountChecker::default();
     let mut ticks = interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -88,7 +88,7 @@ async fn read_sample(
     adapter: Option<&Adapter>,
 ) -> Result<Observation, WorldOperationError> {
     let resource = inspect::status::get_cluster(kube.clone(), namespace, cluster, adapter).await?;
-    let pods = inspect::pods::list_members(kube.clone(), namespace, cluster, adapter).await?;
+    let pods = inspect::pods::list_member_pods(kube.clone(), namespace, cluster, adapter).await?;
     Ok(Observation {
         resource: resource.map(|(resource, _)| resource),
         pods: pods.into_iter().map(|(pod, _)| pod).collect(),
@@ -97,12 +97,12 @@ async fn read_sample(
 }
 
 #[derive(Default)]
-struct SampleChecker {
+struct ReadyCountChecker {
     rule: ReadyCountIsAccurate,
     violated: bool,
 }
 
-impl SampleChecker {
+impl ReadyCountChecker {
     fn check_sample(&mut self, sample: Option<&Observation>, results: &mut SamplingResults) {
         let Some(sample) = sample else {
             results.unanswered += 1;
@@ -137,7 +137,7 @@ mod tests {
     }
 
     fn check_samples(samples: &[Option<Observation>]) -> SamplingResults {
-        let (mut checker, mut results) = (SampleChecker::default(), SamplingResults::default());
+        let (mut checker, mut results) = (ReadyCountChecker::default(), SamplingResults::default());
         for sample in samples {
             checker.check_sample(sample.as_ref(), &mut results);
         }

@@ -27,7 +27,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, api::DeleteParams};
 use operator::tls::TlsClient;
 use parking_lot::Mutex;
-use simulator::{clock::Clock, kubernetes::kubelet::Power, net::BoxFuture};
+use simulator::{clock::Clock, kubernetes::kubelet::NodePowerState, net::BoxFuture};
 use tokio::task::JoinSet;
 
 use super::{
@@ -60,7 +60,7 @@ pub(crate) struct KubeWorld {
 
 impl KubeWorld {
     /// Starts the fault `it` by running the shell command `begin`. The command `end` is run when the fault ends.
-    async fn run_with_undo(
+    async fn run_fault_command_with_undo(
         &self,
         it: &ActiveFault,
         (begin, end): (HostCommand, HostCommand),
@@ -92,12 +92,12 @@ impl KubeWorld {
         let pod = pods.get(&it.victim.pod).await;
         let pod =
             pod.map_err(|error| kubernetes_error(&format!("read pod {}", it.victim.pod), error))?;
-        let mut env = self.base_command_env();
+        let mut env = self.cluster_wide_command_env();
         env.extend(pod_command_env(&pod));
         Ok(env)
     }
 
-    fn base_command_env(&self) -> CommandEnv {
+    fn cluster_wide_command_env(&self) -> CommandEnv {
         let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
             ("NODES", self.dialer.node_names().join(" ")),
@@ -108,8 +108,8 @@ impl KubeWorld {
 
     /// Returns the IPs to block in order to isolate the member at `own`: those of the other pods in the namespace, the
     /// operator and this machine.
-    fn partition_peers(&self, own: IpAddr) -> Vec<IpAddr> {
-        let addresses = self.dialer.pod_ips();
+    fn ips_to_block_for_partition(&self, own: IpAddr) -> Vec<IpAddr> {
+        let addresses = self.dialer.pod_uids_and_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
         peers.extend(self.operator.pod_ips());
         peers.extend(local_source_address(own));
@@ -171,7 +171,7 @@ impl World for KubeWorld {
     }
 
     fn lacks_its_operator(&self) -> bool {
-        self.operator.is_dead()
+        self.operator.is_in_process_and_stopped()
     }
 
     fn noticed(&self) -> Vec<Violation> {
@@ -207,12 +207,12 @@ impl World for KubeWorld {
 
     async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiKill, HostCommand::ApiStart);
-        self.run_with_undo(it, commands, self.base_command_env()).await
+        self.run_fault_command_with_undo(it, commands, self.cluster_wide_command_env()).await
     }
 
     async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiFreeze, HostCommand::ApiThaw);
-        self.run_with_undo(it, commands, self.base_command_env()).await
+        self.run_fault_command_with_undo(it, commands, self.cluster_wide_command_env()).await
     }
 
     async fn kill(&self, it: &ActiveFault) -> WorldResult {
@@ -222,28 +222,28 @@ impl World for KubeWorld {
 
     async fn freeze(&self, it: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::Pause, HostCommand::Resume);
-        self.run_with_undo(it, commands, self.fault_command_env(it).await?).await
+        self.run_fault_command_with_undo(it, commands, self.fault_command_env(it).await?).await
     }
 
     /// Isolates the member from everything but its own node, like a failed overlay network. Probes keep passing.
     async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
         self.commands.check_defined(HostCommand::Cut)?;
-        let addresses = self.dialer.pod_ips();
+        let addresses = self.dialer.pod_uids_and_ips();
         let own = addresses.iter().find(|(uid, _)| *uid == it.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
             let pod = &it.victim.pod;
             WorldOperationError::Etcd(format!("cannot partition pod {pod}: it has no IP address"))
         })?;
-        self.register_undo_command(it, HostCommand::Heal, self.base_command_env())?;
-        for other in self.partition_peers(own) {
+        self.register_undo_command(it, HostCommand::Heal, self.cluster_wide_command_env())?;
+        for other in self.ips_to_block_for_partition(own) {
             let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
             if it.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
                 continue;
             }
             let directions = [(to, other, own), (from, own, other)].into_iter();
             for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
-                let mut env = self.base_command_env();
+                let mut env = self.cluster_wide_command_env();
                 env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
                 self.commands.run(HostCommand::Cut, &env).await?;
             }
@@ -251,19 +251,19 @@ impl World for KubeWorld {
         Ok(())
     }
 
-    async fn power(&self, it: &ActiveFault, power: Power) -> WorldResult {
+    async fn power(&self, it: &ActiveFault, power: NodePowerState) -> WorldResult {
         let commands = match power {
-            Power::Off => (HostCommand::NodeOff, HostCommand::NodeOn),
-            Power::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
-            Power::OldFiles | Power::On => return Err(unsupported_error("")),
+            NodePowerState::Off => (HostCommand::NodeOff, HostCommand::NodeOn),
+            NodePowerState::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
+            NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
-        self.run_with_undo(it, commands, self.fault_command_env(it).await?).await
+        self.run_fault_command_with_undo(it, commands, self.fault_command_env(it).await?).await
     }
 
     /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its
     /// kubelet re-registers it.
     async fn remove_node(&self, it: &ActiveFault) -> WorldResult {
-        self.power(it, Power::Off).await?;
+        self.power(it, NodePowerState::Off).await?;
         let nodes: Api<Node> = Api::all(self.kube.clone());
         let deleted = nodes.delete(&it.victim.node, &DeleteParams::default()).await;
         let doing = format!("delete node {}", it.victim.node);

@@ -16,16 +16,16 @@ pub fn harness_addresses() -> impl Iterator<Item = Ipv4Addr> {
     (10..250).map(|host| Ipv4Addr::new(10, 244, 255, host))
 }
 
-pub(super) const CLUSTER_DNS: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 10);
+pub(super) const CLUSTER_DNS_IP: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 10);
 
 /// Allocates pod IPs from one `/24` of 10.244.0.0/16 per node.
 #[derive(Debug, Default)]
 pub(super) struct PodIpAllocator {
-    nodes: BTreeMap<String, Subnet>,
+    nodes: BTreeMap<String, NodePodSubnet>,
 }
 
 #[derive(Debug)]
-struct Subnet {
+struct NodePodSubnet {
     third: u8,
     last: u8,
     taken: BTreeSet<u8>,
@@ -37,7 +37,7 @@ impl PodIpAllocator {
         if !self.nodes.contains_key(node) {
             // Subnet 255 is reserved for the gateway.
             let third = u8::try_from(self.nodes.len()).ok().filter(|third| *third < 255)?;
-            let subnet = Subnet { third, last: 1, taken: BTreeSet::new() };
+            let subnet = NodePodSubnet { third, last: 1, taken: BTreeSet::new() };
             self.nodes.insert(node.to_owned(), subnet);
         }
         let subnet = self.nodes.get_mut(node)?;

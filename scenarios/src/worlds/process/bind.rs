@@ -17,7 +17,7 @@ pub(super) struct BindMount {
 
 impl BindMount {
     pub(super) fn mount_under(&self, root: &Path) -> io::Result<()> {
-        let target = host_path(root, &self.target);
+        let target = path_under_container_root(root, &self.target);
         if self.source.is_dir() {
             fs::create_dir_all(&target)?;
         }
@@ -30,6 +30,6 @@ impl BindMount {
     }
 }
 
-pub(super) fn host_path(root: &Path, path: &str) -> PathBuf {
+pub(super) fn path_under_container_root(root: &Path, path: &str) -> PathBuf {
     root.join(path.trim_start_matches('/'))
 }

@@ -12,11 +12,11 @@ use std::{
 
 use simulator::{
     net::{HostId, Net},
-    world::{ClientTap, Connector, Gateway, World, WorldResolver},
+    world::{ClientInstrumentation, Connector, Gateway, World, WorldResolver},
 };
 use tokio::net::{TcpListener, UdpSocket};
 
-use super::{address::CLUSTER_DNS, dns, network};
+use super::{address::CLUSTER_DNS_IP, dns, network};
 
 /// Connects Linux network namespaces to the simulated network.
 #[derive(Clone)]
@@ -27,18 +27,21 @@ pub(super) struct SimNetworkBridge {
 
 impl SimNetworkBridge {
     pub(super) fn from_world(world: &World) -> Self {
-        Self { net: Arc::clone(world.net()), names: world.names().clone() }
+        Self { net: Arc::clone(world.net()), names: world.resolver().clone() }
     }
 
     /// Creates a network namespace whose connections come from the simulated `host`, until `host` is killed.
-    pub(super) fn create_namespace(
+    pub(super) fn create_network_namespace(
         &self,
         host: HostId,
-        tap: Option<ClientTap>,
+        tap: Option<ClientInstrumentation>,
     ) -> io::Result<OwnedFd> {
         let (namespace, (listeners, dns_socket)) = network::create_loopback_namespace(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
-            Ok((Gateway::PORTS.map(listen), net::UdpSocket::bind((CLUSTER_DNS, dns::PORT))?))
+            Ok((
+                Gateway::PROXIED_PORTS.map(listen),
+                net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?,
+            ))
         })?;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), host);
         let gateway = Gateway { connector, tap };

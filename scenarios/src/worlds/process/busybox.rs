@@ -13,7 +13,7 @@ use std::{
 use simulator::{
     kubernetes::runtime::StartFailed,
     net::BoxFuture,
-    runtime::{Images, OneShotExit, OneShotProcess, Process, Program, StartRequest},
+    runtime::{ContainerLaunchSpec, Images, OneShotExit, OneShotProcess, Process, StartRequest},
     world::World,
 };
 use tempfile::TempDir;
@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 
 use super::{
     NamespaceSandbox,
-    bind::host_path,
+    bind::path_under_container_root,
     bridge::SimNetworkBridge,
     container::{self, ContainerSpec, KillOnDrop},
     image,
@@ -50,20 +50,20 @@ impl Busybox {
     /// Returns a container image for `world` that runs busybox.
     #[must_use]
     pub fn image(&self, sandbox: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
-        let (disk, bridges) = (sandbox.disk().to_owned(), SimNetworkBridge::from_world(world));
+        let (disk, bridges) = (sandbox.tmpfs_dir().to_owned(), SimNetworkBridge::from_world(world));
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
     /// Writes the container's root filesystem under `root`. Each busybox applet, such as `sh`, is a symlink to
     /// `ETCD_PATH`, because the busybox executable is mounted there in place of etcd.
-    fn write_root_filesystem(&self, root: &Path, program: &Program) -> io::Result<()> {
-        image::unpack(root)?;
+    fn write_root_filesystem(&self, root: &Path, program: &ContainerLaunchSpec) -> io::Result<()> {
+        image::write_image_files(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
         for folder in program.disks.keys().map(String::as_str).chain(["bin"]) {
-            fs::create_dir_all(checked_host_path(root, folder)?)?;
+            fs::create_dir_all(host_path_rejecting_dotdot(root, folder)?)?;
         }
         for (path, content) in &program.files {
-            let path = checked_host_path(root, path)?;
+            let path = host_path_rejecting_dotdot(root, path)?;
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             fs::write(path, content)?;
         }
@@ -71,11 +71,11 @@ impl Busybox {
     }
 }
 
-fn checked_host_path(root: &Path, path: &str) -> io::Result<PathBuf> {
+fn host_path_rejecting_dotdot(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').any(|part| part == "..") {
         return Err(io::Error::other(format!("not modelled: `..` in {path}")));
     }
-    Ok(host_path(root, path))
+    Ok(path_under_container_root(root, path))
 }
 
 struct BusyboxImage {
@@ -104,7 +104,7 @@ impl BusyboxImage {
         let defaults = image::DEFAULT_ENV.into_iter().chain([("HOSTNAME", label.as_str())]);
         let defaults = defaults.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let spec = ContainerSpec {
-            network: self.bridges.create_namespace(host, None)?,
+            network: self.bridges.create_network_namespace(host, None)?,
             env: defaults.chain(program.env).collect(),
             hostname: label,
             root: root.path().to_owned(),
@@ -148,7 +148,7 @@ impl Process for ScriptProcess {
     fn left_files(&self) -> BTreeMap<String, Vec<u8>> {
         let (mut files, mut folders) = (BTreeMap::new(), self.scratch.clone());
         while let Some(folder) = folders.pop() {
-            let entries = fs::read_dir(host_path(self.root.path(), &folder));
+            let entries = fs::read_dir(path_under_container_root(self.root.path(), &folder));
             for entry in entries.into_iter().flatten().flatten() {
                 let path = format!("{folder}/{}", entry.file_name().display());
                 match entry.file_type() {

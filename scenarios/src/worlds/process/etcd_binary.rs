@@ -52,10 +52,14 @@ impl EtcdBinary {
     ///
     /// If there is none, or if its `--version` output is not etcd's.
     pub fn find(option: Option<&Path>) -> Result<Self, FindEtcdError> {
-        Self::find_in(option, env::var_os(ETCD_BIN_ENV).as_deref(), env::var_os("PATH").as_deref())
+        Self::find_in_given_sources(
+            option,
+            env::var_os(ETCD_BIN_ENV).as_deref(),
+            env::var_os("PATH").as_deref(),
+        )
     }
 
-    fn find_in(
+    fn find_in_given_sources(
         option: Option<&Path>,
         variable: Option<&OsStr>,
         search: Option<&OsStr>,
@@ -78,7 +82,7 @@ impl EtcdBinary {
             |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by, reason };
         let found = fs::canonicalize(path).map_err(|error| not_etcd(error.to_string()))?;
         let text = version_output(&found).map_err(|error| not_etcd(error.to_string()))?;
-        let version = parse_version(&text)
+        let version = parse_version_output(&text)
             .ok_or_else(|| not_etcd("its --version output contains no etcd version".to_owned()))?;
         Ok(Self { path: found, version: version.to_owned() })
     }
@@ -93,7 +97,7 @@ fn version_output(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn parse_version(output: &str) -> Option<&str> {
+fn parse_version_output(output: &str) -> Option<&str> {
     output.lines().find_map(|line| line.strip_prefix("etcd Version: ")).map(str::trim)
 }
 
@@ -116,17 +120,20 @@ mod tests {
         let variable = write_fake_etcd(&dir, "two", "3.6.16");
         write_fake_etcd(&dir, "etcd", "3.4.0");
         let search = Some(dir.as_os_str());
-        let found = EtcdBinary::find_in(Some(&option), Some(variable.as_os_str()), search).unwrap();
+        let found =
+            EtcdBinary::find_in_given_sources(Some(&option), Some(variable.as_os_str()), search)
+                .unwrap();
         assert_eq!(found, EtcdBinary { path: option, version: "3.5.21".into() });
-        let found = EtcdBinary::find_in(None, Some(variable.as_os_str()), search).unwrap();
+        let found =
+            EtcdBinary::find_in_given_sources(None, Some(variable.as_os_str()), search).unwrap();
         assert_eq!(found.version, "3.6.16");
-        let found = EtcdBinary::find_in(None, Some(OsStr::new("")), search).unwrap();
+        let found = EtcdBinary::find_in_given_sources(None, Some(OsStr::new("")), search).unwrap();
         assert_eq!(found.version, "3.4.0", "an empty ETCD_BIN is ignored");
     }
 
     #[test]
     fn not_found_error_explains_how_to_get_etcd() {
-        let text = EtcdBinary::find_in(None, None, None).unwrap_err().to_string();
+        let text = EtcdBinary::find_in_given_sources(None, None, None).unwrap_err().to_string();
         for part in ["--etcd", "ETCD_BIN", "PATH", "etcd-io/etcd/releases", "etcd-server"] {
             assert!(text.contains(part), "{part} is missing in: {text}");
         }
@@ -137,9 +144,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         write_fake_etcd(dir.path(), "etcd", "3.6.16");
         let search = Some(dir.path().as_os_str());
-        let text = EtcdBinary::find_in(Some(Path::new("/bin/true")), None, search).unwrap_err();
+        let text = EtcdBinary::find_in_given_sources(Some(Path::new("/bin/true")), None, search)
+            .unwrap_err();
         assert!(text.to_string().contains("--version"), "{text}");
-        let text = EtcdBinary::find_in(None, Some(OsStr::new("/no/such")), search).unwrap_err();
+        let text = EtcdBinary::find_in_given_sources(None, Some(OsStr::new("/no/such")), search)
+            .unwrap_err();
         assert!(text.to_string().contains("ETCD_BIN"), "{text}");
     }
 }

@@ -35,7 +35,7 @@ pub struct ProcessFaultInjector {
 impl ProcessRuntime {
     /// Returns a handle for injecting faults into pods. It still works after this runtime is moved into the kubelet.
     #[must_use]
-    pub fn faults(&self) -> ProcessFaultInjector {
+    pub fn fault_injector(&self) -> ProcessFaultInjector {
         ProcessFaultInjector { pods: Arc::clone(&self.pods) }
     }
 }
@@ -82,12 +82,16 @@ impl ProcessFaultInjector {
         Ok(())
     }
 
-    /// Drops all packets from `from` to `to`, in that direction only, until [`ProcessFaultInjector::heal`]. Applies to
+    /// Drops all packets from `from` to `to`, in that direction only, until [`ProcessFaultInjector::remove_one_way_partition`]. Applies to
     /// the pods' current IPs.
     ///
     /// # Errors
     /// When a pod is missing or the netlink request fails.
-    pub fn cut(&self, from: (&str, &str), to: (&str, &str)) -> io::Result<OneWayPartition> {
+    pub fn partition_one_way(
+        &self,
+        from: (&str, &str),
+        to: (&str, &str),
+    ) -> io::Result<OneWayPartition> {
         let (from, to) = (self.pod_ip(from)?, self.pod_ip(to)?);
         network::add_blackhole_rule(from, to)?;
         Ok(OneWayPartition { from, to })
@@ -97,7 +101,7 @@ impl ProcessFaultInjector {
     ///
     /// # Errors
     /// When the netlink request fails.
-    pub fn heal(&self, cut: &OneWayPartition) -> io::Result<()> {
+    pub fn remove_one_way_partition(&self, cut: &OneWayPartition) -> io::Result<()> {
         network::remove_blackhole_rule(cut.from, cut.to)
     }
 
@@ -105,7 +109,7 @@ impl ProcessFaultInjector {
     ///
     /// # Errors
     /// When there is no such pod or the netlink request fails.
-    pub fn plug(&self, namespace: &str, name: &str, plugged: bool) -> io::Result<()> {
+    pub fn set_link_up(&self, namespace: &str, name: &str, plugged: bool) -> io::Result<()> {
         self.with_pod(namespace, name, |pod| pod.network.set_link_up(plugged))?
     }
 

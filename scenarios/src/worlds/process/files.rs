@@ -11,36 +11,39 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const DATA_LINK: &str = "..data";
+const CURRENT_DATA_SYMLINK: &str = "..data";
 
 /// Atomically replaces the contents of `folder` with `files`.
-pub(super) fn replace_contents(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
+pub(super) fn replace_volume_files(
+    folder: &Path,
+    files: &BTreeMap<String, Vec<u8>>,
+) -> io::Result<()> {
     fs::create_dir_all(folder)?;
-    let old = fs::read_link(folder.join(DATA_LINK)).ok();
-    let new = next_data_dir(old.as_deref());
+    let old = fs::read_link(folder.join(CURRENT_DATA_SYMLINK)).ok();
+    let new = next_content_dir_name(old.as_deref());
     fs::create_dir(folder.join(&new))?;
     for (name, content) in files {
         fs::write(folder.join(&new).join(name), content)?;
     }
     let prepared = folder.join("..data_tmp");
     symlink(&new, &prepared)?;
-    fs::rename(prepared, folder.join(DATA_LINK))?;
-    sync_symlinks(folder, files)?;
+    fs::rename(prepared, folder.join(CURRENT_DATA_SYMLINK))?;
+    sync_file_symlinks(folder, files)?;
     old.map_or(Ok(()), |old| fs::remove_dir_all(folder.join(old)))
 }
 
-fn next_data_dir(old: Option<&Path>) -> PathBuf {
+fn next_content_dir_name(old: Option<&Path>) -> PathBuf {
     let number = old
         .and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok())
         .unwrap_or(0);
     PathBuf::from(format!("..{}", number + 1))
 }
 
-fn sync_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
+fn sync_file_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {
     for name in files.keys() {
         let link = folder.join(name);
         if fs::symlink_metadata(&link).is_err() {
-            symlink(Path::new(DATA_LINK).join(name), link)?;
+            symlink(Path::new(CURRENT_DATA_SYMLINK).join(name), link)?;
         }
     }
     for entry in fs::read_dir(folder)? {
@@ -79,7 +82,7 @@ mod tests {
         let folder = dir.path().join("config");
         for pairs in [&[("a", "1"), ("b", "2")][..], &[("b", "3"), ("c", "4")], &[], &[("a", "5")]]
         {
-            replace_contents(&folder, &content(pairs)).unwrap();
+            replace_volume_files(&folder, &content(pairs)).unwrap();
             assert_eq!(visible_files(&folder), content(pairs));
         }
     }
@@ -88,7 +91,7 @@ mod tests {
     fn old_content_does_not_pile_up() {
         let dir = tempfile::tempdir().unwrap();
         for text in ["1", "2", "3"] {
-            replace_contents(dir.path(), &content(&[("a", text)])).unwrap();
+            replace_volume_files(dir.path(), &content(&[("a", text)])).unwrap();
         }
         // The content directory, the `..data` link and the file's link.
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3);

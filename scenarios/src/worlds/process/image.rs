@@ -10,7 +10,7 @@ use std::{
 use simulator::kubernetes::runtime::{Container, StartFailed};
 
 use super::{
-    bind::{BindMount, host_path},
+    bind::{BindMount, path_under_container_root},
     etcd_binary::EtcdBinary,
     libraries,
 };
@@ -80,13 +80,13 @@ fn etcd_version(reference: &str) -> Option<&str> {
 
 /// Returns the container's `command` followed by its `args`, or just etcd if both are empty. The official etcd image
 /// has no entrypoint, so `args` without a `command` must name the executable.
-pub(super) fn argv(container: &Container) -> Vec<String> {
+pub(super) fn container_command_line(container: &Container) -> Vec<String> {
     let argv: Vec<_> = container.command.iter().chain(&container.args).cloned().collect();
     if argv.is_empty() { vec![ETCD_PATH.to_owned()] } else { argv }
 }
 
 /// Writes the image's files under `root`, with empty mount points for the executable and the devices.
-pub(super) fn unpack(root: &Path) -> io::Result<()> {
+pub(super) fn write_image_files(root: &Path) -> io::Result<()> {
     for folder in IMAGE_DIRS {
         fs::create_dir_all(root.join(folder))?;
     }
@@ -94,7 +94,7 @@ pub(super) fn unpack(root: &Path) -> io::Result<()> {
         fs::write(root.join(file), content)?;
     }
     for place in HOST_DEVICES.into_iter().chain([ETCD_PATH]) {
-        let place = host_path(root, place);
+        let place = path_under_container_root(root, place);
         fs::create_dir_all(place.parent().unwrap_or(root))?;
         fs::write(place, "")?;
     }
@@ -161,10 +161,10 @@ mod tests {
             env: BTreeMap::new(),
             mounts: BTreeMap::new(),
         };
-        assert_eq!(argv(&container), [ETCD_PATH]);
+        assert_eq!(container_command_line(&container), [ETCD_PATH]);
         container.args = vec!["--name=a".into()];
-        assert_eq!(argv(&container), ["--name=a"]);
+        assert_eq!(container_command_line(&container), ["--name=a"]);
         container.command = vec!["etcd".into()];
-        assert_eq!(argv(&container), ["etcd", "--name=a"]);
+        assert_eq!(container_command_line(&container), ["etcd", "--name=a"]);
     }
 }

@@ -6,7 +6,7 @@ use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 const LIBRARY_DIRS: [&str; 5] = ["/lib", "/lib32", "/lib64", "/usr/lib", "/usr/lib64"];
 
 /// ELF program header type that names the dynamic loader.
-const PT_INTERP: u32 = 3;
+const ELF_PT_INTERP: u32 = 3;
 
 /// Returns the host's library directories if `program` is dynamically linked, as Debian's etcd is.
 pub(super) fn required_library_dirs(program: &Path) -> io::Result<Vec<&'static str>> {
@@ -14,7 +14,7 @@ pub(super) fn required_library_dirs(program: &Path) -> io::Result<Vec<&'static s
     Ok(if is_dynamically_linked(&File::open(program)?)? { folders.collect() } else { Vec::new() })
 }
 
-/// Whether a 64-bit little-endian ELF file has a `PT_INTERP` header. Fails for scripts and other formats.
+/// Whether a 64-bit little-endian ELF file has a `ELF_PT_INTERP` header. Fails for scripts and other formats.
 fn is_dynamically_linked(program: &File) -> io::Result<bool> {
     if read_bytes_at::<6>(program, 0)? != *b"\x7fELF\x02\x01" {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "not a 64-bit ELF program"));
@@ -24,7 +24,7 @@ fn is_dynamically_linked(program: &File) -> io::Result<bool> {
     let count = u16::from_le_bytes(read_bytes_at(program, 56)?);
     for index in 0..count {
         let kind = read_bytes_at(program, table + u64::from(index) * u64::from(size))?;
-        if u32::from_le_bytes(kind) == PT_INTERP {
+        if u32::from_le_bytes(kind) == ELF_PT_INTERP {
             return Ok(true);
         }
     }

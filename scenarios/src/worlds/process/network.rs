@@ -18,7 +18,7 @@ use rtnetlink::{
     packet_route::{route::RouteScope, rule::RuleAction},
 };
 
-use super::address::{CLUSTER_DNS, GATEWAY};
+use super::address::{CLUSTER_DNS_IP, GATEWAY};
 
 const LOOPBACK_INDEX: u32 = 1;
 
@@ -36,7 +36,7 @@ impl PodNetwork {
     }
 
     /// Duplicates the namespace's file descriptor, so that a thread can enter it.
-    pub(super) fn namespace(&self) -> io::Result<OwnedFd> {
+    pub(super) fn clone_namespace_fd(&self) -> io::Result<OwnedFd> {
         self.namespace.try_clone()
     }
 
@@ -69,7 +69,7 @@ pub(super) fn init_sandbox_network() -> io::Result<()> {
     with_netlink(None, async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
         // On loopback, every address in the prefix becomes local.
-        for (address, prefix) in [(GATEWAY, 24), (CLUSTER_DNS, 32)] {
+        for (address, prefix) in [(GATEWAY, 24), (CLUSTER_DNS_IP, 32)] {
             netlink.address().add(LOOPBACK_INDEX, address.into(), prefix).execute().await?;
         }
         Ok(())
@@ -78,7 +78,7 @@ pub(super) fn init_sandbox_network() -> io::Result<()> {
 
 /// Creates a pod's network namespace and veth pair. `number` makes the interface names unique.
 pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
-    let namespace = new_namespace()?;
+    let namespace = create_empty_net_namespace()?;
     let link = format!("pod{number}");
     let inner = format!("in{number}");
     with_netlink(None, async |netlink| {
@@ -110,10 +110,10 @@ pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNet
 pub(super) fn create_loopback_namespace<T: Send>(
     listen: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<(OwnedFd, T)> {
-    let namespace = new_namespace()?;
+    let namespace = create_empty_net_namespace()?;
     let sockets = with_netlink(Some(&namespace), async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
-        netlink.address().add(LOOPBACK_INDEX, CLUSTER_DNS.into(), 8).execute().await?;
+        netlink.address().add(LOOPBACK_INDEX, CLUSTER_DNS_IP.into(), 8).execute().await?;
         Ok(listen())
     })??;
     Ok((namespace, sockets))
@@ -154,7 +154,7 @@ async fn link_index(netlink: &Handle, name: &str) -> Result<u32, rtnetlink::Erro
     Ok(link.header.index)
 }
 
-fn new_namespace() -> io::Result<OwnedFd> {
+fn create_empty_net_namespace() -> io::Result<OwnedFd> {
     run_on_new_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET)?;
         Ok(File::open("/proc/thread-self/ns/net")?.into())

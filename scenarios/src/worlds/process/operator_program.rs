@@ -18,8 +18,8 @@ use chaos::world::{
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
 use simulator::{
-    net::{Death, HostId},
-    world::{API_PORT, CallCounter, ClientTap, Interceptor, World},
+    net::{HostId, KillMode},
+    world::{API_PORT, CallCounter, ClientInstrumentation, Interceptor, World},
 };
 use tokio::{
     sync::{oneshot, watch},
@@ -131,13 +131,20 @@ impl OperatorSupervisor {
         self.state.lock().was_killed = false;
         let supervisor = Arc::downgrade(self);
         let die = move || supervisor.upgrade().iter().for_each(|it| it.kill());
-        let tap = self.interceptor.clone().map(|it| ClientTap::new(self.counter.clone(), it, die));
-        let network = SimNetworkBridge::from_world(&self.world).create_namespace(self.host, tap)?;
+        let tap = self
+            .interceptor
+            .clone()
+            .map(|it| ClientInstrumentation::new(self.counter.clone(), it, die));
+        let network =
+            SimNetworkBridge::from_world(&self.world).create_network_namespace(self.host, tap)?;
         let pod = OperatorPod {
             name: format!("operator-{}", self.host.0),
             command: self.commands.operator.clone(),
             environment: self.commands.environment.clone(),
-            api_server: SocketAddr::new(self.world.net().ip(self.world.api_host()), API_PORT),
+            api_server: SocketAddr::new(
+                self.world.net().ip(self.world.api_server_host()),
+                API_PORT,
+            ),
         };
         let (trace, lines) = (self.world.trace().clone(), Arc::clone(&self.lines));
         let on_line = move |line: &str| {
@@ -161,12 +168,12 @@ impl OperatorSupervisor {
         Ok(exit)
     }
 
-    fn write_count(&self) -> u64 {
-        CallCounts::from(&self.counter).writes()
+    fn operator_write_call_count(&self) -> u64 {
+        CallCounts::from(&self.counter).total_write_count()
     }
 
     fn record_exit(&self, how: String) {
-        self.world.net().kill(self.host, Death::Process);
+        self.world.net().kill(self.host, KillMode::Process);
         let mut state = self.state.lock();
         state.process = None;
         if !state.was_killed {
@@ -177,9 +184,9 @@ impl OperatorSupervisor {
     fn kill(&self) {
         let mut state = self.state.lock();
         (state.process, state.was_killed) = (None, true);
-        state.last_kill = Some((Instant::now(), self.write_count()));
+        state.last_kill = Some((Instant::now(), self.operator_write_call_count()));
         drop(state);
-        self.world.net().kill(self.host, Death::Process);
+        self.world.net().kill(self.host, KillMode::Process);
     }
 }
 
@@ -199,7 +206,8 @@ impl OperatorUnderTest for OperatorProgram {
     fn is_dead(&self) -> bool {
         let state = self.supervisor.state.lock();
         let stands_by = |(at, writes): (Instant, u64)| {
-            at.elapsed() < LEASE_ACQUIRE_TIMEOUT && writes == self.supervisor.write_count()
+            at.elapsed() < LEASE_ACQUIRE_TIMEOUT
+                && writes == self.supervisor.operator_write_call_count()
         };
         state.was_killed || state.last_kill.is_some_and(stands_by)
     }
@@ -238,7 +246,7 @@ impl ExternalOperator for OperatorProgram {
         }
         let other = Self::start(&self.supervisor.world, commands, None);
         let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
-        it.ends_by(move || other.shut_down());
+        it.add_undo(move || other.shut_down());
         Ok(())
     }
 }

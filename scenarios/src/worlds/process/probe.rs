@@ -28,7 +28,7 @@ mod tests {
     };
 
     use super::*;
-    use simulator::runtime::probe::get;
+    use simulator::runtime::probe::http_get;
 
     async fn probe_mock_server(response: Option<&'static [u8]>) -> Result<u16, String> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
@@ -46,7 +46,7 @@ mod tests {
         });
         let probe = HttpProbe { port, path: "/health".into(), timeout_seconds: 1 };
         let to = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        get(connect(to), to, &probe).await
+        http_get(connect(to), to, &probe).await
     }
 
     #[tokio::test]
@@ -66,7 +66,7 @@ mod tests {
     async fn a_closed_port_is_refused() {
         let probe = HttpProbe { port: 1, path: "/".into(), timeout_seconds: 1 };
         let to = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let reason = get(connect(to), to, &probe).await.unwrap_err();
+        let reason = http_get(connect(to), to, &probe).await.unwrap_err();
         assert_eq!(
             reason,
             "Get \"http://127.0.0.1:1/\": dial tcp 127.0.0.1:1: connect: connection refused"

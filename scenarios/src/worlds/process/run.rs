@@ -19,13 +19,14 @@ use super::{
     EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, harness_addresses,
 };
 use crate::{
-    report::run::{EventSink, RunRequest, RunResult},
+    report::run::{EventSink, RunOutcomeWithTrace, RunRequest},
     scenario::kubernetes_setup::MESH_SENTENCE,
     worlds::{
         environment::{check_real_time_support, world_options},
-        failed_to, in_process_operator, simulated,
+        in_process_operator, simulated,
         simulated_pods::PodBackend,
         third_party::ThirdPartyOperator,
+        world_setup_error,
     },
 };
 
@@ -40,14 +41,14 @@ pub fn run(
     third_party: Option<&ThirdPartyOperator>,
     request: &RunRequest,
     events: EventSink<'_>,
-) -> Result<RunResult, WorldSetupError> {
+) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("process", &surroundings.environment, third_party.is_none())?;
     if surroundings.installed.mesh {
         let what = format!("the world `process` cannot do this: {MESH_SENTENCE}");
         return Err(WorldSetupError(what));
     }
-    let failed = |error: io::Error| failed_to("start the world", error);
+    let failed = |error: io::Error| world_setup_error("start the world", error);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     runtime.block_on(async {
@@ -80,10 +81,10 @@ async fn start_world(
     };
     let mut faults = None;
     let runtime = |context: RuntimeContext| {
-        sandbox.answer_with(context.resolver);
+        sandbox.set_resolver(context.resolver);
         let programs = vec![program.clone()];
         let runtime = ProcessRuntime::new(sandbox, programs, clock, trace, context.wake);
-        faults = Some(runtime.faults());
+        faults = Some(runtime.fault_injector());
         runtime
     };
     let world = World::start(options, platform, runtime).await?;

@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use simulator::{
     clock::Clock,
     kubernetes::runtime::{
-        Container, ContainerId, ContainerRuntime, HttpProbe, Observation, Sandbox, Signal,
+        Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal,
         StartFailed, Volume,
     },
-    runtime::probe::get,
+    runtime::probe::http_get,
     trace::Trace,
 };
 use tokio::{runtime::Handle, sync::Notify};
@@ -67,14 +67,14 @@ struct StartedContainer {
 /// Container exits and probe results that the kubelet has not yet collected.
 #[derive(Clone)]
 struct ObservationQueue {
-    observations: Arc<Mutex<Vec<Observation>>>,
+    observations: Arc<Mutex<Vec<RuntimeEvent>>>,
     clock: Clock,
     trace: Trace,
     wake: Arc<Notify>,
 }
 
 impl ObservationQueue {
-    fn push(&self, observation: Observation) {
+    fn push(&self, observation: RuntimeEvent) {
         self.observations.lock().push(observation);
         self.wake.notify_one();
     }
@@ -93,7 +93,7 @@ impl ProcessRuntime {
         wake: Arc<Notify>,
     ) -> Self {
         let pods = PodRegistry {
-            disk: sandbox.disk().to_owned(),
+            disk: sandbox.tmpfs_dir().to_owned(),
             by_uid: BTreeMap::new(),
             addresses: PodIpAllocator::default(),
             next_pod: 0,
@@ -149,7 +149,7 @@ impl ContainerRuntime for ProcessRuntime {
     ) {
         let pods = self.pods.lock();
         if let Some(folder) = pods.find_container(container).and_then(|it| it.files.get(mount))
-            && let Err(error) = files::replace_contents(folder, content)
+            && let Err(error) = files::replace_volume_files(folder, content)
         {
             tracing::error!(%error, mount, "failed to update a ConfigMap or Secret volume");
         }
@@ -172,15 +172,15 @@ impl ContainerRuntime for ProcessRuntime {
             let result = match ip {
                 Some(ip) => {
                     let to = SocketAddr::from((ip, request.port));
-                    get(probe::connect(to), to, &request).await
+                    http_get(probe::connect(to), to, &request).await
                 }
                 None => Err("the pod is gone".to_owned()),
             };
-            queue.push(Observation::Probed { container, token, result });
+            queue.push(RuntimeEvent::Probed { container, token, result });
         });
     }
 
-    fn observe(&mut self) -> Vec<Observation> {
+    fn observe(&mut self) -> Vec<RuntimeEvent> {
         std::mem::take(&mut *self.queue.observations.lock())
     }
 
@@ -246,7 +246,7 @@ impl PodRegistry {
         let process = spec.start(on_line, move |code| {
             let at = queue.clock.now();
             // Memory limits are not enforced in this world.
-            queue.push(Observation::Exited { container: id, code, out_of_memory: false, at });
+            queue.push(RuntimeEvent::Exited { container: id, code, out_of_memory: false, at });
         })?;
         pod.containers.insert(id, StartedContainer { process, files });
         Ok(id)
@@ -300,7 +300,7 @@ impl Pod {
     ) -> io::Result<(ContainerSpec, BTreeMap<String, PathBuf>)> {
         let folder = self.folder.join(format!("{}-{}", container.name, id.0));
         let root = folder.join("root");
-        image::unpack(&root)?;
+        image::write_image_files(&root)?;
         for file in ["resolv.conf", "hosts", "hostname"] {
             fs::copy(self.folder.join(file), root.join("etc").join(file))?;
         }
@@ -316,17 +316,17 @@ impl Pod {
             fs::create_dir_all(&source)?;
             let read_only = matches!(volume, Volume::Files(_));
             if let Volume::Files(content) = volume {
-                files::replace_contents(&source, content)?;
+                files::replace_volume_files(&source, content)?;
                 files.insert(target.clone(), source.clone());
             }
             binds.push(BindMount { source, target: target.clone(), read_only });
         }
         let spec = ContainerSpec {
-            network: self.network.namespace()?,
+            network: self.network.clone_namespace_fd()?,
             hostname: self.sandbox.hostname.clone(),
             root,
             binds,
-            argv: image::argv(container),
+            argv: image::container_command_line(container),
             env: self.environment(container),
         };
         Ok((spec, files))

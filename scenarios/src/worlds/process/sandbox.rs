@@ -1,7 +1,7 @@
 //! Sets up the private Linux namespaces in which a scenario runs: a tmpfs, the pod network and DNS.
 //!
 //! Invariants: code that holds a [`NamespaceSandbox`] can mount, create interfaces and start pods without affecting the
-//! host. All files under [`NamespaceSandbox::disk`] disappear when the run ends.
+//! host. All files under [`NamespaceSandbox::tmpfs_dir`] disappear when the run ends.
 
 use std::{
     env, fs, io,
@@ -20,7 +20,7 @@ use nix::{
 
 use simulator::net::Resolve;
 
-use super::{address::CLUSTER_DNS, dns::DnsServer, network, permission::SandboxError};
+use super::{address::CLUSTER_DNS_IP, dns::DnsServer, network, permission::SandboxError};
 
 pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 
@@ -37,7 +37,7 @@ pub struct NamespaceSandbox {
 
 impl NamespaceSandbox {
     /// Initialises the sandbox if this process was started inside one. Returns `None` on the host.
-    pub(super) fn init_if_inside() -> Result<Option<Self>, SandboxError> {
+    pub(super) fn init_if_inside_sandbox() -> Result<Option<Self>, SandboxError> {
         let supervisor = env::var(SUPERVISOR_PID_ENV).ok().and_then(|pid| pid.parse::<u32>().ok());
         let Some(supervisor) = supervisor.filter(|_| std::process::id() == 1) else {
             return Ok(None);
@@ -46,24 +46,24 @@ impl NamespaceSandbox {
         SigSet::all()
             .thread_unblock()
             .map_err(|errno| SandboxError::from_failed_step("unblock signals", errno.into()))?;
-        exit_with_supervisor(supervisor)?;
+        exit_when_supervisor_dies(supervisor)?;
         set_up_sandbox().map(Some)
     }
 
     /// Sets the resolver that the sandbox's DNS server uses to answer queries.
-    pub fn answer_with(&self, names: Arc<dyn Resolve>) {
+    pub fn set_resolver(&self, names: Arc<dyn Resolve>) {
         self.dns.set_resolver(names);
     }
 
     /// Returns the run's private in-memory directory.
     #[must_use]
-    pub fn disk(&self) -> &Path {
+    pub fn tmpfs_dir(&self) -> &Path {
         &self.disk
     }
 }
 
 /// Asks the kernel to kill this process when `supervisor`, its parent process outside the sandbox, dies.
-fn exit_with_supervisor(supervisor: u32) -> Result<(), SandboxError> {
+fn exit_when_supervisor_dies(supervisor: u32) -> Result<(), SandboxError> {
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(|errno| {
         SandboxError::from_failed_step("set the parent-death signal", errno.into())
     })?;
@@ -88,7 +88,8 @@ fn set_up_sandbox() -> Result<NamespaceSandbox, SandboxError> {
     use_cluster_dns(&disk).map_err(step("use the simulated cluster's DNS"))?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").map_err(step("enable IP forwarding"))?;
     network::init_sandbox_network().map_err(step("set up the pod network"))?;
-    let dns = DnsServer::serve(&[CLUSTER_DNS, Ipv4Addr::LOCALHOST]).map_err(step("serve DNS"))?;
+    let dns =
+        DnsServer::serve(&[CLUSTER_DNS_IP, Ipv4Addr::LOCALHOST]).map_err(step("serve DNS"))?;
     Ok(NamespaceSandbox { disk, dns })
 }
 
@@ -119,7 +120,7 @@ pub(super) const DNS_SEARCH_DOMAINS: [&str; 3] =
 
 /// Returns the `resolv.conf` that the kubelet writes for `dnsPolicy: ClusterFirst`.
 pub(super) fn resolv_conf(search: &[&str]) -> String {
-    format!("search {}\nnameserver {CLUSTER_DNS}\noptions ndots:5\n", search.join(" "))
+    format!("search {}\nnameserver {CLUSTER_DNS_IP}\noptions ndots:5\n", search.join(" "))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub enum ProcessRole {
 ///
 /// If this user may not create namespaces. The message says how to allow it.
 pub fn enter_sandbox() -> Result<ProcessRole, SandboxError> {
-    if let Some(sandbox) = NamespaceSandbox::init_if_inside()? {
+    if let Some(sandbox) = NamespaceSandbox::init_if_inside_sandbox()? {
         return Ok(ProcessRole::Inside(sandbox));
     }
     create_namespaces()?;

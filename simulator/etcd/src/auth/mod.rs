@@ -18,7 +18,7 @@ pub use failure::AuthFailure;
 use ranges::covers_range;
 
 /// The name of the user and the role that have all permissions.
-const ROOT: &str = "root";
+const ROOT_USER_AND_ROLE_NAME: &str = "root";
 
 /// The value of `READ` in etcd's `authpb.Permission.Type`. `WRITE` is 1, and higher values grant both.
 const PERMISSION_READ: i32 = 0;
@@ -176,7 +176,7 @@ impl AuthStore {
             return Err(AuthFailure::NoUser);
         }
         let user = self.users.get(&caller.user).ok_or(AuthFailure::NoSuchUser)?;
-        let is_root = user.roles.iter().any(|role| role == ROOT);
+        let is_root = user.roles.iter().any(|role| role == ROOT_USER_AND_ROLE_NAME);
         is_root.then_some(()).ok_or(AuthFailure::Denied)
     }
 
@@ -207,7 +207,7 @@ impl AuthStore {
             return Err(AuthFailure::OldRevision);
         }
         let user = self.users.get(&caller.user).ok_or(AuthFailure::Denied)?;
-        if user.roles.iter().any(|role| role == ROOT) {
+        if user.roles.iter().any(|role| role == ROOT_USER_AND_ROLE_NAME) {
             return Ok(());
         }
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
@@ -260,7 +260,7 @@ impl AuthStore {
             }
             AuthOp::UserAdd(add) => self.add_user(add)?,
             AuthOp::UserDelete(delete) => {
-                if self.enabled && delete.name == ROOT {
+                if self.enabled && delete.name == ROOT_USER_AND_ROLE_NAME {
                     return Err(AuthFailure::BadChange);
                 }
                 self.users.remove(&delete.name).ok_or(AuthFailure::NoSuchUser)?;
@@ -274,7 +274,7 @@ impl AuthStore {
                 self.revoke_tokens(&change.name);
             }
             AuthOp::UserGrant(grant) => {
-                if grant.role != ROOT && !self.roles.contains_key(&grant.role) {
+                if grant.role != ROOT_USER_AND_ROLE_NAME && !self.roles.contains_key(&grant.role) {
                     self.users.get(&grant.user).ok_or(AuthFailure::NoSuchUser)?;
                     return Err(AuthFailure::NoSuchRole);
                 }
@@ -285,7 +285,10 @@ impl AuthStore {
                 }
             }
             AuthOp::UserRevoke(revoke) => {
-                if self.enabled && revoke.name == ROOT && revoke.role == ROOT {
+                if self.enabled
+                    && revoke.name == ROOT_USER_AND_ROLE_NAME
+                    && revoke.role == ROOT_USER_AND_ROLE_NAME
+                {
                     return Err(AuthFailure::BadChange);
                 }
                 let user = self.users.get_mut(&revoke.name).ok_or(AuthFailure::NoSuchUser)?;
@@ -300,7 +303,7 @@ impl AuthStore {
                 self.roles.insert(add.name.clone(), Role::default());
             }
             AuthOp::RoleDelete(delete) => {
-                if self.enabled && delete.role == ROOT {
+                if self.enabled && delete.role == ROOT_USER_AND_ROLE_NAME {
                     return Err(AuthFailure::BadChange);
                 }
                 self.roles.remove(&delete.role).ok_or(AuthFailure::NoSuchRole)?;
@@ -327,8 +330,8 @@ impl AuthStore {
     }
 
     fn enable(&mut self) -> AuthResult {
-        let root = self.users.get(ROOT).ok_or(AuthFailure::RootMissing)?;
-        let has_role = root.roles.iter().any(|role| role == ROOT);
+        let root = self.users.get(ROOT_USER_AND_ROLE_NAME).ok_or(AuthFailure::RootMissing)?;
+        let has_role = root.roles.iter().any(|role| role == ROOT_USER_AND_ROLE_NAME);
         has_role.then_some(()).ok_or(AuthFailure::RootWithoutRole)?;
         self.enabled = true;
         Ok(())

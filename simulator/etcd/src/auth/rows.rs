@@ -35,16 +35,16 @@ struct StoredRole {
     permissions: Vec<Permission>,
 }
 
-fn row(key: &str, value: Vec<u8>) -> Row {
+fn new_bucket_row(key: &str, value: Vec<u8>) -> Row {
     Row { key: key.to_owned().into(), value: value.into() }
 }
 
 impl AuthStore {
     /// Returns the rows of the `auth` bucket: the enabled flag and the auth revision.
-    pub(crate) fn auth_rows(&self) -> [Row; 2] {
+    pub(crate) fn auth_bucket_rows(&self) -> [Row; 2] {
         [
-            row(AUTH_ENABLED_KEY, vec![self.enabled.into()]),
-            row(REVISION_KEY, self.revision().to_be_bytes().into()),
+            new_bucket_row(AUTH_ENABLED_KEY, vec![self.enabled.into()]),
+            new_bucket_row(REVISION_KEY, self.revision().to_be_bytes().into()),
         ]
     }
 
@@ -56,14 +56,14 @@ impl AuthStore {
                 roles: user.roles.clone(),
                 options: Some(UserOptions { no_password: user.password.is_none() }),
             };
-            row(name, stored.encode_to_vec())
+            new_bucket_row(name, stored.encode_to_vec())
         })
     }
 
     pub(crate) fn role_rows(&self) -> impl Iterator<Item = Row> {
         self.roles.iter().map(|(name, role)| {
             let stored = StoredRole { name: name.clone(), permissions: role.permissions.clone() };
-            row(name, stored.encode_to_vec())
+            new_bucket_row(name, stored.encode_to_vec())
         })
     }
 

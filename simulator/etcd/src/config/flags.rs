@@ -10,7 +10,7 @@ use super::Refused;
 
 /// Flags that both etcd 3.5 and 3.6 have, from their `--help`.
 #[rustfmt::skip]
-const COMMON_FLAGS: &[&str] = &[
+const FLAGS_IN_3_5_AND_3_6: &[&str] = &[
     "advertise-client-urls", "auth-token", "auth-token-ttl", "auto-compaction-mode",
     "auto-compaction-retention", "auto-tls", "backend-batch-interval", "backend-batch-limit",
     "backend-bbolt-freelist-type", "bcrypt-cost", "cert-file", "cipher-suites",
@@ -100,7 +100,7 @@ pub(super) enum FlagType {
 pub(super) fn flag_type(name: &str, quirks: Quirks) -> Option<FlagType> {
     let of_version =
         if quirks.max_learners_flag { FLAGS_ADDED_IN_3_6 } else { FLAGS_REMOVED_IN_3_6 };
-    if !COMMON_FLAGS.contains(&name) && !of_version.contains(&name) {
+    if !FLAGS_IN_3_5_AND_3_6.contains(&name) && !of_version.contains(&name) {
         return None;
     }
     Some(match () {
@@ -120,7 +120,7 @@ pub(super) fn parse(
     while let Some(argument) = arguments.next() {
         let bare = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
         let Some(bare) = bare.filter(|bare| !bare.is_empty()) else {
-            return Err(Refused::invalid_flags(format!("'{argument}' is not a valid flag")));
+            return Err(Refused::from_invalid_flags(format!("'{argument}' is not a valid flag")));
         };
         let (name, inline) = bare.split_once('=').unzip();
         let name = name.unwrap_or(bare);
@@ -143,7 +143,7 @@ pub(super) fn parse(
 }
 
 /// Fills in the flags that the command line does not set from `ETCD_*` environment variables.
-pub(super) fn add_environment(
+pub(super) fn add_flags_from_environment(
     values: &mut BTreeMap<String, String>,
     environment: &BTreeMap<String, String>,
     quirks: Quirks,
@@ -160,7 +160,9 @@ pub(super) fn add_environment(
             continue;
         }
         validate_value(&name, kind, value).map_err(|problem| {
-            Refused::invalid_flags(format!("invalid value {value:?} for {variable}: {problem}"))
+            Refused::from_invalid_flags(format!(
+                "invalid value {value:?} for {variable}: {problem}"
+            ))
         })?;
         values.insert(name, value.clone());
     }

@@ -101,7 +101,7 @@ impl Refused {
         Self { code: 2, words: vec![problem, "Usage:".to_owned()] }
     }
 
-    fn invalid_flags(problem: impl ToString) -> Self {
+    fn from_invalid_flags(problem: impl ToString) -> Self {
         let problem = Value::String(problem.to_string());
         let line =
             format!(r#"{{"level":"warn","msg":"failed to verify flags","error":{problem}}}"#);
@@ -128,7 +128,7 @@ impl Config {
         let from_file = file.filter(|file| !file.is_empty()).cloned();
         match &from_file {
             Some(path) => values = read_config_file(path, files, quirks)?,
-            None => flags::add_environment(&mut values, environment, quirks)?,
+            None => flags::add_flags_from_environment(&mut values, environment, quirks)?,
         }
         let values = FlagValues { values, from_file: from_file.is_some() };
         values.reject_unmodelled_flags()?;
@@ -139,7 +139,7 @@ impl Config {
 
     /// Validates `--auto-compaction-retention`. etcd does this only after opening its ports.
     pub(super) fn check_retention(&self) -> Result<(), String> {
-        retention::validate(&self.retention)?;
+        retention::validate_retention(&self.retention)?;
         if !self.has_compaction_mode && self.retention.parse::<i64>().is_err() {
             return Err("unsupported compaction mode ".to_owned());
         }
@@ -165,29 +165,31 @@ impl Config {
         for url in self.listen_peer.iter().chain(&self.listen_client).chain(&self.listen_metrics) {
             if url.host() != "localhost" && url.host().parse::<std::net::IpAddr>().is_err() {
                 let problem = format!("expected IP in URL for binding ({url})");
-                return Err(Refused::invalid_flags(problem));
+                return Err(Refused::from_invalid_flags(problem));
             }
         }
         let secure = self.listen_client.iter().find(|url| url.is_secure());
         if let Some(url) = secure.filter(|_| self.tls.is_none()) {
-            return Err(Refused::invalid_flags(format!(
+            return Err(Refused::from_invalid_flags(format!(
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
             )));
         }
         let (heartbeat, election) = (self.heartbeat.as_millis(), self.election.as_millis());
         for (flag, value) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
             if value == 0 {
-                return Err(Refused::invalid_flags(format!("--{flag} must be >0 (set to 0ms)")));
+                return Err(Refused::from_invalid_flags(format!(
+                    "--{flag} must be >0 (set to 0ms)"
+                )));
             }
         }
         if 5 * heartbeat > election {
-            return Err(Refused::invalid_flags(format!(
+            return Err(Refused::from_invalid_flags(format!(
                 "--election-timeout[{election}ms] should be at least as 5 times as \
                  --heartbeat-interval[{heartbeat}ms]"
             )));
         }
         if election > u128::from(MAX_ELECTION_MS) {
-            return Err(Refused::invalid_flags(format!(
+            return Err(Refused::from_invalid_flags(format!(
                 "--election-timeout[{election}ms] is too long, and should be set less than \
                  {MAX_ELECTION_MS}ms"
             )));
@@ -212,12 +214,12 @@ impl FlagValues {
         let listen_metrics = self.get_urls("listen-metrics-urls", "")?;
         let advertise_client = self.get_urls("advertise-client-urls", DEFAULT_CLIENT_URL)?;
         self.check_log_level()?;
-        self.check_compaction()?;
+        self.check_auto_compaction_mode()?;
         let listens_explicitly = self.values.contains_key("listen-client-urls");
         if listens_explicitly && !self.values.contains_key("advertise-client-urls") {
             let problem =
                 "--advertise-client-urls is required when --listen-client-urls is set explicitly";
-            return Err(Refused::invalid_flags(problem));
+            return Err(Refused::from_invalid_flags(problem));
         }
         let own = advertise_peer.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>();
         // An empty `--initial-cluster` means no members, not the default.
@@ -251,7 +253,7 @@ impl FlagValues {
             max_txn_ops: self.get_usize("max-txn-ops", DEFAULT_MAX_TXN_OPS),
             snapshot_count: self.get_number("snapshot-count", quirks.snapshot_count).max(1),
             first_compaction: quirks.first_compaction,
-            catch_up: self.catch_up_entries(),
+            catch_up: self.snapshot_catch_up_entries(),
             max_learners: self.get_usize("max-learners", 1),
             tls: self.server_tls(""),
             peer_tls: self.peer_tls(),
@@ -274,13 +276,13 @@ impl FlagValues {
         Err(Refused { code: 2, words })
     }
 
-    fn check_compaction(&self) -> Result<(), Refused> {
+    fn check_auto_compaction_mode(&self) -> Result<(), Refused> {
         match self.values.get("auto-compaction-mode").map(String::as_str) {
             None | Some("periodic" | "revision") => Ok(()),
-            Some("") => Err(Refused::invalid_flags("undefined auto-compaction-mode")),
+            Some("") => Err(Refused::from_invalid_flags("undefined auto-compaction-mode")),
             Some(mode) => {
                 let problem = format!("unknown auto-compaction-mode {mode:?}");
-                Err(Refused::invalid_flags(problem))
+                Err(Refused::from_invalid_flags(problem))
             }
         }
     }
@@ -288,7 +290,7 @@ impl FlagValues {
     fn reject_unmodelled_flags(&self) -> Result<(), Refused> {
         let is_on = |value: &String| !matches!(value.as_str(), "" | "false" | "off");
         match UNMODELLED_FLAGS.iter().find(|name| self.values.get(**name).is_some_and(is_on)) {
-            Some(name) => Err(Refused::invalid_flags(format!("not modelled: --{name}"))),
+            Some(name) => Err(Refused::from_invalid_flags(format!("not modelled: --{name}"))),
             None => Ok(()),
         }
     }
@@ -312,7 +314,8 @@ impl FlagValues {
             let revisions = kept.parse().ok().filter(|revisions| *revisions > 0);
             return revisions.map(AutoCompaction::Revision);
         }
-        let period = retention::parse_period(&kept).filter(|period| has_mode && !period.is_zero());
+        let period =
+            retention::parse_retention_period(&kept).filter(|period| has_mode && !period.is_zero());
         period.map(AutoCompaction::Periodic)
     }
 
@@ -328,7 +331,9 @@ impl FlagValues {
         let experimental = || self.values.get(&format!("experimental-{name}"));
         let text = self.values.get(name).or_else(experimental)?;
         let interval = text.parse().map(Duration::from_nanos).ok();
-        interval.or_else(|| retention::parse_period(text)).filter(|interval| !interval.is_zero())
+        interval
+            .or_else(|| retention::parse_retention_period(text))
+            .filter(|interval| !interval.is_zero())
     }
 
     /// Returns `--quota-backend-bytes`. 0 means the default, and a negative value means unlimited.
@@ -340,7 +345,7 @@ impl FlagValues {
         }
     }
 
-    fn catch_up_entries(&self) -> u64 {
+    fn snapshot_catch_up_entries(&self) -> u64 {
         let names = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
         names.iter().fold(DEFAULT_CATCH_UP_ENTRIES, |default, name| self.get_number(name, default))
     }
@@ -366,17 +371,17 @@ fn read_config_file(
     files: &BTreeMap<String, Vec<u8>>,
     quirks: Quirks,
 ) -> Result<BTreeMap<String, String>, Refused> {
-    let content = files
-        .get(path)
-        .ok_or_else(|| Refused::invalid_flags(format!("open {path}: no such file or directory")))?;
+    let content = files.get(path).ok_or_else(|| {
+        Refused::from_invalid_flags(format!("open {path}: no such file or directory"))
+    })?;
     let text = String::from_utf8_lossy(content);
     let parsed: BTreeMap<String, Value> = serde_saphyr::from_str(&text).map_err(|problem| {
-        Refused::invalid_flags(format!("error converting YAML to JSON: {problem}"))
+        Refused::from_invalid_flags(format!("error converting YAML to JSON: {problem}"))
     })?;
     let mut values = BTreeMap::new();
     for (name, value) in parsed {
         if let Some(section) = name.strip_suffix("-transport-security") {
-            values.extend(tls::section_to_flags(section, &value)?);
+            values.extend(tls::tls_section_to_flags(section, &value)?);
             continue;
         }
         let Some(kind) = flags::flag_type(&name, quirks) else {
@@ -388,7 +393,7 @@ fn read_config_file(
             (FlagType::Number, Value::Number(value)) => value.to_string(),
             (FlagType::Text, Value::String(value)) => value.clone(),
             (FlagType::Text, Value::Number(_) | Value::Bool(_) | Value::Array(_))
-                if !requires_string(&name) =>
+                if !is_string_only_option(&name) =>
             {
                 value.to_string()
             }
@@ -400,7 +405,7 @@ fn read_config_file(
 }
 
 /// Whether etcd requires this option to be a string in a configuration file.
-fn requires_string(name: &str) -> bool {
+fn is_string_only_option(name: &str) -> bool {
     name.ends_with("-urls") || matches!(name, "name" | "data-dir" | "initial-cluster")
 }
 
@@ -412,7 +417,7 @@ fn wrong_type_error(name: &str, found: &Value) -> Refused {
         Value::Array(_) => "array",
         Value::Object(_) | Value::Null => "object",
     };
-    Refused::invalid_flags(format!(
+    Refused::from_invalid_flags(format!(
         "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {found} into Go \
          struct field configYAML.Config.{name}"
     ))

@@ -23,7 +23,7 @@ pub(crate) enum AutoCompaction {
 }
 
 /// Parses a retention period. A bare number means hours.
-pub(super) fn parse_period(text: &str) -> Option<Duration> {
+pub(super) fn parse_retention_period(text: &str) -> Option<Duration> {
     if let Ok(hours) = text.parse::<u32>() {
         return Some(Duration::from_secs(3600) * hours);
     }
@@ -32,7 +32,7 @@ pub(super) fn parse_period(text: &str) -> Option<Duration> {
 }
 
 /// Validates a retention value, and returns etcd's error message if it is invalid.
-pub(super) fn validate(text: &str) -> Result<(), String> {
+pub(super) fn validate_retention(text: &str) -> Result<(), String> {
     if text.parse::<i64>().is_ok_and(|number| number >= 0) {
         return Ok(());
     }
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn numbers_and_durations_are_read_as_go_reads_them() {
         for text in ["0", "1000", "+5", "1h30m", "-1.5s", ".5h", "-0"] {
-            assert_eq!(validate(text), Ok(()), "{text}");
+            assert_eq!(validate_retention(text), Ok(()), "{text}");
         }
         for (text, why) in [
             ("x", "invalid duration \"x\""),
@@ -90,7 +90,7 @@ mod tests {
             ("1h2d", "unknown unit \"d\" in duration \"1h2d\""),
         ] {
             let message = format!("error parsing CompactionRetention: time: {why}");
-            assert_eq!(validate(text), Err(message));
+            assert_eq!(validate_retention(text), Err(message));
         }
     }
 }

@@ -52,11 +52,11 @@ impl FlagValues {
 
 /// Converts a `*-transport-security` section of the configuration file to flag values. Peer options get the prefix
 /// `peer-`.
-pub(super) fn section_to_flags(
+pub(super) fn tls_section_to_flags(
     port: &str,
     section: &Value,
 ) -> Result<BTreeMap<String, String>, Refused> {
-    const MODELLED_OPTIONS: [&str; 6] = [
+    const MODELLED_TLS_OPTIONS: [&str; 6] = [
         "cert-file",
         "key-file",
         "client-cert-auth",
@@ -66,12 +66,14 @@ pub(super) fn section_to_flags(
     ];
     let options = section.as_object().into_iter().flatten();
     let (known, unknown): (Vec<_>, Vec<_>) =
-        options.partition(|(name, _)| MODELLED_OPTIONS.contains(&name.as_str()));
+        options.partition(|(name, _)| MODELLED_TLS_OPTIONS.contains(&name.as_str()));
     let is_set = |value: &Value| {
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
     if unknown.into_iter().any(|(_, value)| is_set(value)) {
-        return Err(Refused::invalid_flags(format!("not modelled: {port}-transport-security")));
+        return Err(Refused::from_invalid_flags(format!(
+            "not modelled: {port}-transport-security"
+        )));
     }
     let prefix = if port == "peer" { "peer-" } else { "" };
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);

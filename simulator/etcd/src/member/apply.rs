@@ -23,7 +23,7 @@ impl Member {
         match entry.get_entry_type() {
             EntryType::EntryNormal if entry.data.is_empty() => self.on_first_commit_in_term(),
             EntryType::EntryNormal => self.apply_command(entry, now),
-            EntryType::EntryConfChange => self.apply_change(entry),
+            EntryType::EntryConfChange => self.apply_membership_entry(entry),
             EntryType::EntryConfChangeV2 => {
                 unreachable!("members never propose ConfChangeV2")
             }
@@ -35,7 +35,7 @@ impl Member {
     /// Handles the empty entry that a new leader commits first. Reads that waited for the new leader are sent again.
     fn on_first_commit_in_term(&mut self) {
         if self.is_leader() {
-            self.decide_cluster_version();
+            self.propose_cluster_version();
         }
         self.resend_reads();
     }
@@ -71,13 +71,13 @@ impl Member {
         }
     }
 
-    fn apply_change(&mut self, entry: &Entry) {
-        let (raw, change, request) = decode_change(entry);
-        let result = self.state.members.validate(&change, self.config.max_learners);
+    fn apply_membership_entry(&mut self, entry: &Entry) {
+        let (raw, change, request) = decode_membership_change(entry);
+        let result = self.state.members.validate_change(&change, self.config.max_learners);
         if result.is_ok() {
-            self.apply_valid_change(&raw, change);
+            self.apply_valid_membership_change(&raw, change);
         }
-        if self.stopped && self.coin_flip(request) {
+        if self.stopped && self.goroutine_race_coin_flip(request) {
             // A member that removes itself races between stopping and responding, so the client gets the member list or
             // "server stopped". Both were observed on leaders and followers.
             return;
@@ -89,7 +89,7 @@ impl Member {
         }
     }
 
-    fn apply_valid_change(&mut self, raw: &ConfChange, change: Change) {
+    fn apply_valid_membership_change(&mut self, raw: &ConfChange, change: Change) {
         self.effects.lines.push(describe_change(&change));
         let removes_self = change == Change::Remove(self.id);
         if let Change::Remove(id) = &change {
@@ -100,7 +100,7 @@ impl Member {
         if removes_self {
             self.stop(End::Removed);
         } else {
-            self.raft.apply_change(raw);
+            self.raft.apply_conf_change(raw);
         }
     }
 }
@@ -110,7 +110,7 @@ pub(crate) fn decode_command(entry: &Entry) -> Command {
 }
 
 /// Decodes a membership change entry into Raft's `ConfChange`, the etcd-level change and the request ID.
-pub(crate) fn decode_change(entry: &Entry) -> (ConfChange, Change, u64) {
+pub(crate) fn decode_membership_change(entry: &Entry) -> (ConfChange, Change, u64) {
     let mut raw = ConfChange::default();
     raw.merge_from_bytes(&entry.data).expect("members propose only changes they encoded");
     let context = ConfChangeContext::decode(raw.context.as_slice())
@@ -125,7 +125,7 @@ pub(crate) fn decode_change(entry: &Entry) -> (ConfChange, Change, u64) {
     (raw, change, context.request)
 }
 
-pub(crate) fn encode_change(change: &Change, request: u64) -> ConfChange {
+pub(crate) fn encode_membership_change(change: &Change, request: u64) -> ConfChange {
     let (kind, node_id, member) = match change {
         Change::Add(member) if member.is_learner => {
             (ConfChangeType::AddLearnerNode, member.id, Some(member.clone()))

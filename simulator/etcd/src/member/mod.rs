@@ -1,5 +1,5 @@
 //! One etcd member as a synchronous state machine, without I/O. Its inputs are the time, Raft messages, client
-//! requests, and peers connecting or disconnecting. Its outputs are [`Effects`].
+//! requests, and peers connecting or disconnecting. Its outputs are [`PendingSideEffects`].
 //!
 //! Invariants: a request is answered at most once. When the member stops, pending requests fail with
 //! [`Failure::Stopped`], and the member does nothing more.
@@ -21,7 +21,7 @@ use super::{
     auth::AuthInfo,
     command::{Command, Op},
     config::Config,
-    consensus::{Consensus, RaftOutput, RaftPanic, RaftTiming, splitmix64},
+    consensus::{RaftNode, RaftOutput, RaftPanic, RaftTiming, splitmix64},
     disk::{DataDir, Dir},
     failure::Failure,
     raft_log::index_and_term,
@@ -32,7 +32,7 @@ use periodic::LeaseDeadlines;
 use reads::PendingReads;
 use ticks::TickSchedule;
 
-pub(super) use apply::{decode_change, decode_command, encode_change};
+pub(super) use apply::{decode_command, decode_membership_change, encode_membership_change};
 pub(super) use snapshots::{decode_snapshot, encode_snapshot};
 
 pub(super) type Answer<T> = oneshot::Receiver<Result<T, Failure>>;
@@ -44,7 +44,7 @@ pub(super) struct Member {
     version: Version,
     config: Config,
     dir: Dir,
-    raft: Consensus,
+    raft: RaftNode,
     state: ReplicatedState,
     applied: u64,
     /// The commit index up to which the log was replayed at startup. Becomes `None` once a later entry is applied.
@@ -61,9 +61,9 @@ pub(super) struct Member {
     reads: PendingReads,
     leases: LeaseDeadlines,
     ticks: TickSchedule,
-    leadership: Leadership,
-    effects: Effects,
-    /// Whether a sync was requested through [`Effects::sync`] and has not completed.
+    leadership: ObservedLeadership,
+    effects: PendingSideEffects,
+    /// Whether a sync was requested through [`PendingSideEffects::sync`] and has not completed.
     syncing: bool,
     stopped: bool,
 }
@@ -77,7 +77,7 @@ struct PeerLink {
 
 /// The leader and term that this member last saw, and when that leader was elected.
 #[derive(Clone, Copy, Debug, Default)]
-struct Leadership {
+struct ObservedLeadership {
     leader: u64,
     leads: bool,
     term: u64,
@@ -86,7 +86,7 @@ struct Leadership {
 
 /// Side effects that the `Server` must carry out for the member.
 #[derive(Debug, Default)]
-pub(super) struct Effects {
+pub(super) struct PendingSideEffects {
     pub(super) messages: Vec<Message>,
     /// Whether the membership or a member's URLs changed.
     pub(super) members_changed: bool,
@@ -143,7 +143,7 @@ impl Member {
         let applied = data.log.hard_state().commit;
         let snapshot_at = index_and_term(data.log.latest_snapshot()).0;
         let members = state.members.conf_state();
-        let mut raft = Consensus::start(id, data.log, members, applied, timing, seed, dir.clone());
+        let mut raft = RaftNode::start(id, data.log, members, applied, timing, seed, dir.clone());
         if is_first {
             raft.mark_log_created();
         }
@@ -170,8 +170,8 @@ impl Member {
             reads: PendingReads::default(),
             leases,
             ticks: TickSchedule::new(heartbeat, now),
-            leadership: Leadership::default(),
-            effects: Effects::default(),
+            leadership: ObservedLeadership::default(),
+            effects: PendingSideEffects::default(),
             syncing: false,
             stopped: false,
         }
@@ -231,7 +231,7 @@ impl Member {
     }
 
     /// Makes the latest commit index durable, as a clean shutdown does.
-    pub(super) fn sync_log(&mut self) {
+    pub(super) fn sync_commit_index(&mut self) {
         self.dir.update(DataDir::mark_synced);
     }
 
@@ -258,7 +258,7 @@ impl Member {
     }
 
     /// Simulates a bit flip in the database, which only a hash check detects.
-    pub(super) fn flip_bit(&mut self) {
+    pub(super) fn flip_database_bit(&mut self) {
         self.state.store.mark_corrupt();
         self.dir.update(|dir| dir.damaged = true);
         self.effects.lines.push("a bit has flipped".to_owned());
@@ -273,11 +273,11 @@ impl Member {
 
     /// Proposes an internal command. Returns `None` if there is no leader or the member has stopped.
     pub(super) fn propose(&mut self, op: Op) -> Option<Answer<Applied>> {
-        self.propose_as(op, None)
+        self.propose_for_caller(op, None)
     }
 
     /// Proposes a command on behalf of `caller`, whose permissions are checked when it is applied.
-    pub(super) fn propose_as(
+    pub(super) fn propose_for_caller(
         &mut self,
         op: Op,
         caller: Option<AuthInfo>,
@@ -287,7 +287,7 @@ impl Member {
         if self.stopped || !self.raft.propose(command.encode_to_vec()) {
             return None;
         }
-        Some(self.register_waiter(request))
+        Some(self.register_response_waiter(request))
     }
 
     pub(super) fn transfer_leadership(&mut self, to: u64, now: Duration) {
@@ -300,7 +300,7 @@ impl Member {
         if self.stopped {
             return;
         }
-        self.record_received(&message, now);
+        self.record_received_message(&message, now);
         if self.raft.is_read_index_from_non_member(&message)
             && self.quirks().reads_need_a_listed_leader
         {
@@ -313,7 +313,7 @@ impl Member {
         self.advance(now);
     }
 
-    /// Completes the sync requested through [`Effects::sync`].
+    /// Completes the sync requested through [`PendingSideEffects::sync`].
     pub(super) fn synced(&mut self, now: Duration) {
         if self.stopped || !self.raft.is_syncing() {
             return;
@@ -325,7 +325,7 @@ impl Member {
     }
 
     pub(super) fn link_up(&mut self, peer: u64, version: Version, now: Duration) {
-        self.ticks.mark_busy(now);
+        self.ticks.restart_quiet_period(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
         self.links.insert(peer, PeerLink { since, version });
     }
@@ -334,7 +334,7 @@ impl Member {
         if self.links.remove(&peer).is_none() {
             return;
         }
-        self.ticks.mark_busy(now);
+        self.ticks.restart_quiet_period(now);
         if peer == self.leader() {
             self.on_leader_disconnected(now);
         }
@@ -344,12 +344,12 @@ impl Member {
     pub(super) fn report_unreachable(&mut self, peer: u64, was_snapshot: bool) {
         self.raft.report_unreachable(peer);
         if was_snapshot {
-            self.raft.report_snapshot(peer, false);
+            self.raft.report_snapshot_status(peer, false);
         }
     }
 
     pub(super) fn report_snapshot_sent(&mut self, peer: u64, now: Duration) {
-        self.raft.report_snapshot(peer, true);
+        self.raft.report_snapshot_status(peer, true);
         self.advance(now);
     }
 
@@ -368,7 +368,7 @@ impl Member {
         self.reads.fail_all(&Failure::Stopped);
     }
 
-    pub(super) fn take_effects(&mut self) -> Effects {
+    pub(super) fn take_effects(&mut self) -> PendingSideEffects {
         std::mem::take(&mut self.effects)
     }
 
@@ -385,7 +385,7 @@ impl Member {
         }
         if self.raft.is_syncing() && !self.syncing {
             self.syncing = true;
-            self.effects.sync = Some(self.dir.sync_time());
+            self.effects.sync = Some(self.dir.fsync_latency());
         }
     }
 
@@ -405,9 +405,9 @@ impl Member {
         if !output.committed.is_empty() && self.dir.is_full() {
             return self.stop(End::DiskFull);
         }
-        self.raft.advance_applied(self.applied);
+        self.raft.advance_applied_index(self.applied);
         self.reads.record_read_indexes(&output.reads, self.applied);
-        self.reads.complete_up_to(self.applied);
+        self.reads.complete_applied_reads(self.applied);
         self.snapshot_if_due();
     }
 
@@ -417,7 +417,7 @@ impl Member {
         if (leader, leads, term) == (before.leader, before.leads, before.term) {
             return;
         }
-        self.leadership = Leadership { leader, leads, term, ..before };
+        self.leadership = ObservedLeadership { leader, leads, term, ..before };
         if leader != before.leader {
             self.effects.leader_changed = true;
             if leader != 0 {
@@ -461,7 +461,7 @@ impl Member {
     }
 
     /// Decides which side wins where real etcd has a goroutine race. The result is pseudo-random but reproducible.
-    pub(super) fn coin_flip(&self, salt: u64) -> bool {
+    pub(super) fn goroutine_race_coin_flip(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }
 
@@ -471,7 +471,7 @@ impl Member {
         request
     }
 
-    fn register_waiter(&mut self, request: u64) -> Answer<Applied> {
+    fn register_response_waiter(&mut self, request: u64) -> Answer<Applied> {
         let (sender, receiver) = oneshot::channel();
         self.waiting.insert(request, sender);
         receiver

@@ -30,7 +30,7 @@ impl Member {
         }
         if self.is_leader() {
             if self.ticks.is_due(VERSION_CHECK_INTERVAL) {
-                self.decide_cluster_version();
+                self.propose_cluster_version();
             }
             if self.ticks.is_due(LEASE_CHECK_INTERVAL) {
                 self.revoke_expired_leases(now);
@@ -41,7 +41,7 @@ impl Member {
 
     /// Advances the election timer to `keep_ticks` before it expires. etcd does so at startup to get a leader sooner.
     pub(crate) fn advance_election_timer(&mut self, keep_ticks: usize) {
-        self.raft.skip_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
+        self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }
 
     pub(crate) fn active_peer_count(&self) -> usize {
@@ -92,7 +92,7 @@ impl Member {
     }
 
     /// Proposes a new cluster version if needed: the lowest member version, or the target of a requested downgrade.
-    pub(super) fn decide_cluster_version(&mut self) {
+    pub(super) fn propose_cluster_version(&mut self) {
         let current = self.cluster_version();
         let target = self.state.downgrade.as_ref();
         if let Some(target) = target.and_then(|text| text.parse::<Version>().ok()) {

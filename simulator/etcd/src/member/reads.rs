@@ -38,11 +38,11 @@ impl PendingReads {
             }
         }
         if !states.is_empty() {
-            self.complete_up_to(applied);
+            self.complete_applied_reads(applied);
         }
     }
 
-    pub(super) fn complete_up_to(&mut self, applied: u64) {
+    pub(super) fn complete_applied_reads(&mut self, applied: u64) {
         let is_ready = |read: &PendingRead| read.index.is_some_and(|index| index <= applied);
         let ready = self.waiting.iter().filter(|(_, read)| is_ready(read)).map(|(id, _)| *id);
         for id in ready.collect::<Vec<_>>() {
@@ -73,7 +73,7 @@ impl Member {
         let id = self.take_request_id();
         let retry_at = now + READ_INDEX_RETRY_DELAY;
         self.reads.waiting.insert(id, PendingRead { sender, retry_at, index: None });
-        self.raft.read_index(read_context(self.id, id));
+        self.raft.request_read_index(encode_read_context(self.id, id));
         self.advance(now);
         receiver
     }
@@ -88,7 +88,7 @@ impl Member {
         for (id, read) in &mut self.reads.waiting {
             if read.index.is_none() && read.retry_at <= now {
                 read.retry_at = now + READ_INDEX_RETRY_DELAY;
-                self.raft.read_index(read_context(self.id, *id));
+                self.raft.request_read_index(encode_read_context(self.id, *id));
             }
         }
     }
@@ -97,13 +97,13 @@ impl Member {
     pub(super) fn resend_reads(&mut self) {
         let unconfirmed = self.reads.waiting.iter().filter(|(_, read)| read.index.is_none());
         for (&id, _) in unconfirmed {
-            self.raft.read_index(read_context(self.id, id));
+            self.raft.request_read_index(encode_read_context(self.id, id));
         }
     }
 }
 
 /// Encodes the context of a ReadIndex request: the member ID plus the read ID, so that it is unique in the cluster.
-fn read_context(member: u64, id: u64) -> Vec<u8> {
+fn encode_read_context(member: u64, id: u64) -> Vec<u8> {
     [member.to_be_bytes(), id.to_be_bytes()].concat()
 }
 

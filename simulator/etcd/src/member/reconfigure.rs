@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Answer, Member, apply::encode_change};
+use super::{Answer, Member, apply::encode_membership_change};
 use crate::{
     failure::Failure,
     membership::{Change, quorum},
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// A peer counts as healthy once its stream has been up for this long.
-const MIN_HEALTHY_UPTIME: Duration = Duration::from_secs(5);
+const MIN_HEALTHY_CONNECTION_AGE: Duration = Duration::from_secs(5);
 /// Percentage of the leader's log that a learner must have before it can be promoted.
 const LEARNER_READY_PERCENT: u64 = 90;
 
@@ -68,10 +68,10 @@ impl Member {
     /// Proposes a membership change. Returns `None` if there is no leader or this member has stopped.
     pub(crate) fn propose_change(&mut self, change: &Change) -> Option<Answer<Applied>> {
         let request = self.take_request_id();
-        if self.stopped || !self.raft.propose_change(encode_change(change, request)) {
+        if self.stopped || !self.raft.propose_change(encode_membership_change(change, request)) {
             return None;
         }
-        Some(self.register_waiter(request))
+        Some(self.register_response_waiter(request))
     }
 
     /// Returns the voter to transfer leadership to: the one that has been connected longest.
@@ -94,7 +94,7 @@ impl Member {
 
     fn healthy_voter_count(&self, now: Duration) -> usize {
         let is_healthy = |id: u64| {
-            let since = now.checked_sub(MIN_HEALTHY_UPTIME);
+            let since = now.checked_sub(MIN_HEALTHY_CONNECTION_AGE);
             id == self.id || since.is_some_and(|since| self.is_connected_since(id, since))
         };
         self.state.members.voters().filter(|voter| is_healthy(voter.id)).count()

@@ -8,7 +8,7 @@ use prost::Message as _;
 use raft::eraftpb::Snapshot;
 
 use super::Member;
-use crate::{command::StateDump, raft_log::index_and_term, state::ReplicatedState};
+use crate::{command::ReplicatedStateDump, raft_log::index_and_term, state::ReplicatedState};
 
 impl Member {
     /// Takes a Raft snapshot and compacts the log if enough entries were applied since the last snapshot. Also prepares
@@ -64,7 +64,8 @@ impl Member {
 }
 
 pub(crate) fn encode_snapshot(state: &ReplicatedState, index: u64, term: u64) -> Snapshot {
-    let mut snapshot = Snapshot { data: state.to_dump().encode_to_vec(), ..Snapshot::default() };
+    let mut snapshot =
+        Snapshot { data: state.to_snapshot_dump().encode_to_vec(), ..Snapshot::default() };
     let metadata = snapshot.mut_metadata();
     metadata.index = index;
     metadata.term = term;
@@ -73,7 +74,7 @@ pub(crate) fn encode_snapshot(state: &ReplicatedState, index: u64, term: u64) ->
 }
 
 pub(crate) fn decode_snapshot(snapshot: &Snapshot) -> ReplicatedState {
-    let dump = StateDump::decode(snapshot.data.as_slice())
+    let dump = ReplicatedStateDump::decode(snapshot.data.as_slice())
         .expect("a snapshot should decode: members only send complete snapshots that they encoded");
-    ReplicatedState::from_dump(dump)
+    ReplicatedState::from_snapshot_dump(dump)
 }

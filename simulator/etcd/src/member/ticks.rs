@@ -17,9 +17,9 @@ use crate::membership::quorum;
 /// The longer heartbeat interval that a leader uses in a stable cluster, to save simulation work.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a cluster must exchange only heartbeats, reads and writes before its leader starts to skip heartbeats.
-const QUIET_PERIOD: Duration = Duration::from_secs(2);
+const HEARTBEAT_SKIPPING_DELAY: Duration = Duration::from_secs(2);
 /// The number of ticks between wake-ups of a member that has no timer pending.
-const IDLE_WAKE_TICKS: u64 = 50;
+const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 
 #[derive(Debug)]
 pub(super) struct TickSchedule {
@@ -56,7 +56,7 @@ impl TickSchedule {
         self.last += self.heartbeat * u32::try_from(missed).unwrap_or(u32::MAX);
     }
 
-    pub(super) fn mark_busy(&mut self, now: Duration) {
+    pub(super) fn restart_quiet_period(&mut self, now: Duration) {
         self.busy_at = now;
     }
 
@@ -109,20 +109,20 @@ impl Member {
 
     /// Sets whether the simulation is in a period without faults, in which heartbeats may be skipped. When that period
     /// ends, the member restarts its election timer as if it had just received a heartbeat.
-    pub(crate) fn set_world_idle(&mut self, is_idle: bool, now: Duration) {
+    pub(crate) fn set_fault_free_period(&mut self, is_idle: bool, now: Duration) {
         if std::mem::replace(&mut self.ticks.is_idle, is_idle) && !is_idle {
             self.ticks.skip_due_ticks(now);
-            self.ticks.mark_busy(now);
+            self.ticks.restart_quiet_period(now);
             self.ticks.leader_seen_at = now;
             self.raft.restart_election_timer();
         }
     }
 
     /// Whether this member may do without heartbeats entirely. This requires a declared period without faults.
-    /// A leader's cluster must also be stable ([`Self::is_quiet`]). A non-leader must be connected to the leader.
+    /// A leader's cluster must also be stable ([`Self::is_cluster_quiet`]). A non-leader must be connected to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
-            true => self.is_quiet(now),
+            true => self.is_cluster_quiet(now),
             false => self.links.contains_key(&self.leader()),
         };
         self.ticks.is_idle && is_connected()
@@ -137,7 +137,7 @@ impl Member {
 
     fn ticks_until_next_event(&self) -> u64 {
         if self.stopped {
-            return IDLE_WAKE_TICKS;
+            return IDLE_WAKE_INTERVAL_TICKS;
         }
         if self.has_pending_reads() {
             return 1;
@@ -146,7 +146,7 @@ impl Member {
             let alone = self.state.members.ids().count() == 1;
             let is_silent = alone || self.can_skip_heartbeats(self.ticks.last);
             return match () {
-                () if !alone && !self.is_quiet(self.ticks.last) => 1,
+                () if !alone && !self.is_cluster_quiet(self.ticks.last) => 1,
                 () if is_silent && self.state.leases.is_empty() => {
                     self.ticks.ticks_until_due(VERSION_CHECK_INTERVAL)
                 }
@@ -154,12 +154,12 @@ impl Member {
             };
         }
         match self.raft.ticks_to_election() {
-            Some(_) if self.can_skip_heartbeats(self.ticks.last) => IDLE_WAKE_TICKS,
+            Some(_) if self.can_skip_heartbeats(self.ticks.last) => IDLE_WAKE_INTERVAL_TICKS,
             Some(ticks) => {
                 let grace = self.ticks.grace_until.saturating_sub(self.ticks.last);
                 ticks as u64 + (grace.as_micros() / self.ticks.heartbeat.as_micros().max(1)) as u64
             }
-            None => IDLE_WAKE_TICKS,
+            None => IDLE_WAKE_INTERVAL_TICKS,
         }
     }
 
@@ -185,28 +185,28 @@ impl Member {
     }
 
     /// Whether all peers are connected, and the last two seconds saw only heartbeats, reads and writes.
-    fn is_quiet(&self, now: Duration) -> bool {
+    fn is_cluster_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
-        all_linked && now.saturating_sub(self.ticks.busy_at) >= QUIET_PERIOD
+        all_linked && now.saturating_sub(self.ticks.busy_at) >= HEARTBEAT_SKIPPING_DELAY
     }
 
     /// Saves simulation work: in a stable cluster, keeps only one leader heartbeat per `QUIET_HEARTBEAT_INTERVAL`.
     pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine_traffic(message)) {
-            self.ticks.mark_busy(now);
+            self.ticks.restart_quiet_period(now);
         } else if self.is_leader()
-            && self.is_quiet(now)
+            && self.is_cluster_quiet(now)
             && !self.ticks.is_due(QUIET_HEARTBEAT_INTERVAL)
         {
-            messages.retain(|message| !is_bare_heartbeat(message));
+            messages.retain(|message| !is_heartbeat_without_read(message));
         }
     }
 
     /// Updates the timers for a received message. Extends the election timeout if the leader is skipping heartbeats.
-    pub(super) fn record_received(&mut self, message: &Message, now: Duration) {
+    pub(super) fn record_received_message(&mut self, message: &Message, now: Duration) {
         if !is_routine_traffic(message) {
-            self.ticks.mark_busy(now);
+            self.ticks.restart_quiet_period(now);
         }
         if message.from != self.leader() {
             return;
@@ -230,7 +230,7 @@ impl Member {
 }
 
 /// Whether `message` is a heartbeat without a ReadIndex context.
-fn is_bare_heartbeat(message: &Message) -> bool {
+fn is_heartbeat_without_read(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 

@@ -17,7 +17,8 @@ use tokio::{
 use super::{
     listener::send_messages,
     protocol::{
-        PeerReply, PeerRequest, PeerResponse, RequestKind, read_frame, read_message, write_message,
+        EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse, read_frame, read_message,
+        write_message,
     },
 };
 use crate::{
@@ -28,7 +29,7 @@ use crate::{
 };
 
 /// How long this member waits for a peer to dial in. After that, it sends its messages over a connection of its own.
-const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(1);
+const WAIT_FOR_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Idle time after which TCP keepalive closes a connection: 30 s until the first probe, then nine probes 15 s apart
 /// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp also sets a 5 s
@@ -89,7 +90,7 @@ async fn run_stream_once(
     url: &Url,
     dial_in: &Notify,
 ) -> StreamEnd {
-    let mut request = server.peers().build_request(RequestKind::Stream, peer);
+    let mut request = server.peers().build_request(PeerOperation::Stream, peer);
     let limit = server.with_member(|member| {
         request.urls = member.config().advertise_peer.iter().map(ToString::to_string).collect();
         member.config().peer_dial_timeout()
@@ -100,7 +101,7 @@ async fn run_stream_once(
                 let kind = tokio::select! {
                     biased;
                     kind = receive_messages(server, peer, &reply, stream, dial_in) => kind,
-                    () = run_pipeline(server, peer, url, dial_in) => io::ErrorKind::Other,
+                    () = run_outbound_pipeline(server, peer, url, dial_in) => io::ErrorKind::Other,
                 };
                 let process = server.process();
                 process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
@@ -116,14 +117,14 @@ async fn run_stream_once(
 
 /// Implements etcd's "pipeline": opens a connection to send Raft messages to a peer that does not dial this member, for
 /// example because the peer has a stale address for it. Never returns.
-async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
+async fn run_outbound_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
     if !server.peers().has_outgoing_stream(peer)
-        && timeout(DIAL_BACK_TIMEOUT, dial_in.notified()).await.is_err()
+        && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dial_in.notified()).await.is_err()
     {
         while !server.peers().has_outgoing_stream(peer) {
-            let request = server.peers().build_request(RequestKind::Pipeline, peer);
+            let request = server.peers().build_request(PeerOperation::Pipeline, peer);
             if let Ok((stream, reply)) =
-                open_stream(server.process(), url, &request, DIAL_BACK_TIMEOUT).await
+                open_stream(server.process(), url, &request, WAIT_FOR_PEER_DIAL_TIMEOUT).await
                 && reply.response() == Some(PeerResponse::Streaming)
                 && let Some(outbox) = server.peers().open_outbox(peer)
             {
@@ -140,7 +141,7 @@ async fn run_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Noti
 async fn receive_messages(
     server: &Arc<Server>,
     peer: u64,
-    reply: &PeerReply,
+    reply: &EncodedPeerResponse,
     stream: Stream,
     dial_in: &Notify,
 ) -> io::ErrorKind {
@@ -156,7 +157,7 @@ async fn receive_messages(
                 Ok(body) => body,
                 Err(error) => return error.kind(),
             },
-            () = wait_until_stale(dial_in) => return io::ErrorKind::TimedOut,
+            () = wait_until_stream_stale(dial_in) => return io::ErrorKind::TimedOut,
         };
         if body.is_empty() {
             continue;
@@ -171,7 +172,7 @@ async fn receive_messages(
 
 /// Waits until a silent peer stream should be redialled: TCP keepalive times out, or the peer dials this member. A
 /// restarted peer in real etcd would use its "pipeline" connection meanwhile. The simulator redials early instead.
-async fn wait_until_stale(dial_in: &Notify) {
+async fn wait_until_stream_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
     let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, dial_in.notified()).await;
@@ -206,7 +207,7 @@ pub(crate) async fn send_to_url(
     url: &Url,
     request: &PeerRequest,
     dial_timeout: Duration,
-) -> io::Result<PeerReply> {
+) -> io::Result<EncodedPeerResponse> {
     let mut stream = timeout(dial_timeout, process.connect_to_peer(url)).await??;
     write_message(&mut stream, request).await?;
     read_message(&mut stream).await
@@ -217,7 +218,7 @@ pub(super) async fn open_stream(
     url: &Url,
     request: &PeerRequest,
     limit: Duration,
-) -> io::Result<(Stream, PeerReply)> {
+) -> io::Result<(Stream, EncodedPeerResponse)> {
     let mut stream = timeout(limit, process.connect_to_peer(url)).await??;
     let exchange = async {
         write_message(&mut stream, request).await?;

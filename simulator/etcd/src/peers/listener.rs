@@ -17,8 +17,8 @@ use tokio::{
 use super::{
     OutgoingMessage,
     protocol::{
-        PeerReply, PeerRequest, PeerResponse, RequestKind, append_frame, read_frame, read_message,
-        write_message,
+        EncodedPeerResponse, PeerOperation, PeerRequest, PeerResponse, append_frame, read_frame,
+        read_message, write_message,
     },
     snapshot_transfer,
 };
@@ -40,10 +40,11 @@ pub(crate) async fn serve(server: Arc<Server>, mut listener: Box<dyn Listener>, 
 async fn accept_tls(server: &Arc<Server>, stream: Stream) -> io::Result<Stream> {
     let process = server.process();
     let tls = process.peer_tls().map(|tls| &tls.server);
-    let (stream, _) = tls::accept(process, tls, stream).await.inspect_err(|error| {
-        let message = "rejected connection on peer endpoint";
-        process.log(LogLevel::Warn, message, &[("error", &error.to_string())]);
-    })?;
+    let (stream, _) =
+        tls::accept_tls_handshake(process, tls, stream).await.inspect_err(|error| {
+            let message = "rejected connection on peer endpoint";
+            process.log(LogLevel::Warn, message, &[("error", &error.to_string())]);
+        })?;
     Ok(stream)
 }
 
@@ -62,7 +63,7 @@ async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> i
     let mut stream = if tls { accept_tls(server, stream).await? } else { stream };
     let request = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await??;
     let (response, mode) = handle_request(server, &request).await;
-    let mut reply = PeerReply::new(response);
+    let mut reply = EncodedPeerResponse::new(response);
     server.with_member(|member| {
         reply.cluster = member.state().cluster;
         reply.version = member.version().to_string();
@@ -88,10 +89,10 @@ async fn handle_request(
     };
     let response = match kind {
         // A joining member sends these before it knows the cluster ID.
-        RequestKind::Members => {
+        PeerOperation::Members => {
             PeerResponse::Members(server.with_member(|member| member.state().members.list()))
         }
-        RequestKind::Version => PeerResponse::Version,
+        PeerOperation::Version => PeerResponse::Version,
         _ => match rejection_response(server, request) {
             Some(rejection) => rejection,
             None => return handle_member_request(server, request, kind).await,
@@ -122,45 +123,45 @@ fn rejection_response(server: &Arc<Server>, request: &PeerRequest) -> Option<Pee
 async fn handle_member_request(
     server: &Arc<Server>,
     request: &PeerRequest,
-    kind: RequestKind,
+    kind: PeerOperation,
 ) -> (PeerResponse, ConnectionMode) {
     let response = match kind {
-        RequestKind::Stream => {
+        PeerOperation::Stream => {
             let peers = server.peers();
             return match peers.open_outbox(request.from) {
                 Some(outbox) => (PeerResponse::Streaming, ConnectionMode::Messages(outbox)),
                 None => {
-                    peers.add_remote(server, request.from, &request.urls);
+                    peers.register_unknown_peer(server, request.from, &request.urls);
                     (PeerResponse::Unknown, ConnectionMode::Nothing)
                 }
             };
         }
-        RequestKind::Pipeline => return (PeerResponse::Streaming, ConnectionMode::Pipeline),
-        RequestKind::Snapshot => return (PeerResponse::Streaming, ConnectionMode::Snapshot),
-        RequestKind::Promote(id) => match server.promote_as_leader(id).await {
+        PeerOperation::Pipeline => return (PeerResponse::Streaming, ConnectionMode::Pipeline),
+        PeerOperation::Snapshot => return (PeerResponse::Streaming, ConnectionMode::Snapshot),
+        PeerOperation::Promote(id) => match server.promote_as_leader(id).await {
             Ok(Applied::Members(members)) => PeerResponse::Members(members),
             Ok(_) => {
                 PeerResponse::Members(server.with_member(|member| member.state().members.list()))
             }
             Err(failure) => PeerResponse::Refused(failure),
         },
-        RequestKind::RenewLease(id) => {
+        PeerOperation::RenewLease(id) => {
             match server.with_member_mut(|member, now| member.renew_lease(id, now)) {
                 Ok(seconds) => PeerResponse::Seconds(seconds),
                 Err(failure) => PeerResponse::Refused(failure),
             }
         }
-        RequestKind::LeaseTtl(id) if server.with_member(Member::is_leader) => {
+        PeerOperation::LeaseTtl(id) if server.with_member(Member::is_leader) => {
             PeerResponse::LeaseTtl(server.with_member_mut(|member, now| member.lease_ttl(id, now)))
         }
-        RequestKind::LeaseTtl(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
-        RequestKind::Hash(revision) => {
+        PeerOperation::LeaseTtl(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
+        PeerOperation::Hash(revision) => {
             PeerResponse::Hash(server.with_member(|member| member.hash_at_compaction(revision)))
         }
-        RequestKind::HashAtRevision(revision) => PeerResponse::HashAtRevision(
+        PeerOperation::HashAtRevision(revision) => PeerResponse::HashAtRevision(
             server.with_member(|member| member.hash_at_revision(revision)),
         ),
-        RequestKind::Members | RequestKind::Version => PeerResponse::Misdirected,
+        PeerOperation::Members | PeerOperation::Version => PeerResponse::Misdirected,
     };
     (response, ConnectionMode::Nothing)
 }

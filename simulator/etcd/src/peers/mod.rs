@@ -19,11 +19,11 @@ use raft::eraftpb::{Message, MessageType};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::{process::Process, server::Server, urls::Url};
-use protocol::{PeerResponse, RequestKind};
+use protocol::{PeerOperation, PeerResponse};
 
 pub(super) use dial::send_to_url;
 pub(super) use listener::serve;
-pub(super) use snapshot_transfer::send_if_large as start_large_snapshot;
+pub(super) use snapshot_transfer::start_large_snapshot_transfer as start_large_snapshot;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;
@@ -79,7 +79,7 @@ impl Peers {
         }
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(super) fn peer_count(&self) -> usize {
         self.table.lock().len()
     }
 
@@ -140,7 +140,11 @@ impl Peers {
     }
 
     /// Sends one request to a peer on a new connection. Returns `None` if none of its URLs responds.
-    pub(super) async fn send_request(&self, peer: u64, kind: RequestKind) -> Option<PeerResponse> {
+    pub(super) async fn send_request(
+        &self,
+        peer: u64,
+        kind: PeerOperation,
+    ) -> Option<PeerResponse> {
         let request = self.build_request(kind, peer);
         for url in self.urls_of(peer) {
             if let Ok(reply) = send_to_url(&self.process, &url, &request, self.dial_timeout).await {
@@ -157,7 +161,7 @@ impl Peers {
     }
 
     /// Registers a peer that has connected, but whose `member add` entry has not reached this member's log yet.
-    fn add_remote(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
+    fn register_unknown_peer(&self, server: &Arc<Server>, id: u64, urls: &[String]) {
         self.remotes.lock().insert(id, urls.to_vec());
         self.sync_with_membership(server);
     }
@@ -193,7 +197,7 @@ impl Peers {
     }
 
     /// Returns the ID of each peer that has ever been connected, and whether it is connected now.
-    pub(super) fn connections(&self) -> Vec<(u64, bool)> {
+    pub(super) fn peer_connection_states(&self) -> Vec<(u64, bool)> {
         let table = self.table.lock();
         table.iter().filter_map(|(id, peer)| Some((*id, peer.connected?))).collect()
     }
@@ -203,7 +207,7 @@ impl Peers {
         self.last_mismatch.lock().replace(cluster) != Some(cluster)
     }
 
-    fn build_request(&self, kind: RequestKind, to: u64) -> protocol::PeerRequest {
+    fn build_request(&self, kind: PeerOperation, to: u64) -> protocol::PeerRequest {
         protocol::PeerRequest::new(kind, self.cluster, self.own, to)
     }
 }

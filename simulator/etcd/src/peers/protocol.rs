@@ -14,7 +14,7 @@ const MAX_FRAME_BYTES: u32 = 1 << 30;
 
 /// The operation that a member requests when it connects to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RequestKind {
+pub(crate) enum PeerOperation {
     /// Asks the peer to stream its Raft messages on this connection.
     Stream,
     /// Asks the peer to receive the sender's Raft messages on this connection.
@@ -77,7 +77,7 @@ pub(crate) struct PeerRequest {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct PeerReply {
+pub(crate) struct EncodedPeerResponse {
     #[prost(uint32, tag = "1")]
     kind: u32,
     #[prost(sint64, repeated, tag = "2")]
@@ -93,40 +93,40 @@ pub(crate) struct PeerReply {
 }
 
 impl PeerRequest {
-    pub(crate) fn new(request: RequestKind, cluster: u64, from: u64, to: u64) -> Self {
+    pub(crate) fn new(request: PeerOperation, cluster: u64, from: u64, to: u64) -> Self {
         let (kind, argument) = match request {
-            RequestKind::Stream => (1, 0),
-            RequestKind::Members => (2, 0),
-            RequestKind::Version => (3, 0),
-            RequestKind::Promote(id) => (4, id.cast_signed()),
-            RequestKind::RenewLease(id) => (5, id),
-            RequestKind::LeaseTtl(id) => (6, id),
-            RequestKind::Snapshot => (7, 0),
-            RequestKind::Hash(revision) => (8, revision),
-            RequestKind::Pipeline => (9, 0),
-            RequestKind::HashAtRevision(revision) => (10, revision),
+            PeerOperation::Stream => (1, 0),
+            PeerOperation::Members => (2, 0),
+            PeerOperation::Version => (3, 0),
+            PeerOperation::Promote(id) => (4, id.cast_signed()),
+            PeerOperation::RenewLease(id) => (5, id),
+            PeerOperation::LeaseTtl(id) => (6, id),
+            PeerOperation::Snapshot => (7, 0),
+            PeerOperation::Hash(revision) => (8, revision),
+            PeerOperation::Pipeline => (9, 0),
+            PeerOperation::HashAtRevision(revision) => (10, revision),
         };
         Self { kind, argument, cluster, from, to, urls: Vec::new() }
     }
 
-    pub(crate) fn request_kind(&self) -> Option<RequestKind> {
+    pub(crate) fn request_kind(&self) -> Option<PeerOperation> {
         Some(match self.kind {
-            1 => RequestKind::Stream,
-            2 => RequestKind::Members,
-            3 => RequestKind::Version,
-            4 => RequestKind::Promote(self.argument.cast_unsigned()),
-            5 => RequestKind::RenewLease(self.argument),
-            6 => RequestKind::LeaseTtl(self.argument),
-            7 => RequestKind::Snapshot,
-            8 => RequestKind::Hash(self.argument),
-            9 => RequestKind::Pipeline,
-            10 => RequestKind::HashAtRevision(self.argument),
+            1 => PeerOperation::Stream,
+            2 => PeerOperation::Members,
+            3 => PeerOperation::Version,
+            4 => PeerOperation::Promote(self.argument.cast_unsigned()),
+            5 => PeerOperation::RenewLease(self.argument),
+            6 => PeerOperation::LeaseTtl(self.argument),
+            7 => PeerOperation::Snapshot,
+            8 => PeerOperation::Hash(self.argument),
+            9 => PeerOperation::Pipeline,
+            10 => PeerOperation::HashAtRevision(self.argument),
             _ => return None,
         })
     }
 }
 
-impl PeerReply {
+impl EncodedPeerResponse {
     pub(crate) fn new(response: PeerResponse) -> Self {
         let mut reply = Self::default();
         reply.kind = match response {
@@ -219,7 +219,7 @@ pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     stream.read_exact(&mut length).await?;
     let length = u32::from_be_bytes(length);
     if length > MAX_FRAME_BYTES {
-        return Err(malformed_error("a frame of more than 1 GiB"));
+        return Err(malformed_data_error("a frame of more than 1 GiB"));
     }
     let mut body = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
     stream.read_exact(&mut body).await?;
@@ -231,7 +231,7 @@ pub(crate) async fn read_message<M: prost::Message + Default>(
 ) -> io::Result<M> {
     let body = read_frame(stream).await?;
     M::decode(body.as_slice())
-        .map_err(|_| malformed_error("a frame that is not a valid peer message"))
+        .map_err(|_| malformed_data_error("a frame that is not a valid peer message"))
 }
 
 pub(crate) async fn write_message(
@@ -241,7 +241,7 @@ pub(crate) async fn write_message(
     write_frame(stream, &message.encode_to_vec()).await
 }
 
-fn malformed_error(what: &str) -> io::Error {
+fn malformed_data_error(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("peer sent {what}"))
 }
 
@@ -252,11 +252,11 @@ mod tests {
     #[test]
     fn requests_and_responses_round_trip() {
         for request in [
-            RequestKind::Stream,
-            RequestKind::Promote(u64::MAX),
-            RequestKind::RenewLease(-5),
-            RequestKind::Members,
-            RequestKind::Hash(7),
+            PeerOperation::Stream,
+            PeerOperation::Promote(u64::MAX),
+            PeerOperation::RenewLease(-5),
+            PeerOperation::Members,
+            PeerOperation::Hash(7),
         ] {
             assert_eq!(PeerRequest::new(request, 1, 2, 3).request_kind(), Some(request));
         }
@@ -268,7 +268,7 @@ mod tests {
             PeerResponse::Hash(Some(u32::MAX)),
             PeerResponse::Refused(Failure::LearnerNotReady),
         ] {
-            assert_eq!(PeerReply::new(response.clone()).response(), Some(response));
+            assert_eq!(EncodedPeerResponse::new(response.clone()).response(), Some(response));
         }
     }
 }

@@ -18,30 +18,30 @@ use tokio::{
 
 use super::{
     dial::open_stream,
-    protocol::{PeerResponse, RequestKind, read_frame, write_frame},
+    protocol::{PeerOperation, PeerResponse, read_frame, write_frame},
 };
 use crate::server::Server;
 
 /// The rate at which snapshot chunks are sent. A snapshot smaller than one chunk is sent as an ordinary Raft message.
 const CHUNKS_PER_SECOND: u64 = 10;
 /// The receiver closes the connection after this long without data (`ConnReadTimeout` in etcd's `rafthttp`).
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
+const SNAPSHOT_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which the kernel stops retransmitting unacknowledged TCP data.
 const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
 /// Starts sending a large snapshot on its own connection. Returns `false`, and sends nothing, if the snapshot is small.
-pub(crate) fn send_if_large(server: &Arc<Server>, message: &Message) -> bool {
+pub(crate) fn start_large_snapshot_transfer(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
     if size < server.process().bandwidth() / CHUNKS_PER_SECOND {
         return false;
     }
-    let copying = run_transfer(Arc::clone(server), message.clone(), size);
+    let copying = run_snapshot_transfer(Arc::clone(server), message.clone(), size);
     server.process().spawn(copying);
     true
 }
 
-async fn run_transfer(server: Arc<Server>, message: Message, size: u64) {
+async fn run_snapshot_transfer(server: Arc<Server>, message: Message, size: u64) {
     let (peer, process) = (message.to, server.process());
     let mebibytes = size >> 20;
     process.trace(format_args!("starts sending a {mebibytes} MiB snapshot to {peer:x}"));
@@ -59,7 +59,7 @@ async fn run_transfer(server: Arc<Server>, message: Message, size: u64) {
 
 async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io::Result<()> {
     let peers = server.peers();
-    let request = peers.build_request(RequestKind::Snapshot, message.to);
+    let request = peers.build_request(PeerOperation::Snapshot, message.to);
     let limit = server.with_member(|member| member.config().peer_dial_timeout());
     let url = peers.urls_of(message.to).into_iter().next().ok_or(io::ErrorKind::NotFound)?;
     let (mut stream, reply) = open_stream(server.process(), &url, &request, limit).await?;
@@ -91,7 +91,7 @@ async fn send_chunk(stream: &mut Stream, chunk: &[u8]) -> io::Result<()> {
 /// Receives a snapshot in chunks and passes it to Raft once it is complete.
 pub(super) async fn receive_snapshot(server: &Arc<Server>, mut stream: Stream) -> io::Result<()> {
     loop {
-        let chunk = timeout(READ_TIMEOUT, read_frame(&mut stream)).await??;
+        let chunk = timeout(SNAPSHOT_READ_TIMEOUT, read_frame(&mut stream)).await??;
         let is_last = !chunk.is_empty();
         if is_last {
             let mut message = Message::default();

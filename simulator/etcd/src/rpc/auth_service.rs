@@ -58,7 +58,7 @@ impl GrpcApi {
         let caller = self.identify_caller(credentials)?;
         let is_enabled = self.server.with_member(|member| member.state().auth.enabled);
         let caller = (is_enabled || caller.revision > 0).then_some(caller);
-        self.server.replicate_as(caller, op).await
+        self.server.replicate_with_caller_auth(caller, op).await
     }
 
     pub(super) fn require_root(&self, credentials: &Credentials) -> Result<(), Failure> {
@@ -96,7 +96,7 @@ impl GrpcApi {
     }
 
     /// Serves an Auth call that changes the auth store. `op` builds the change, and `respond` the response.
-    async fn auth_write<A, B>(
+    async fn serve_auth_write<A, B>(
         &self,
         method: &'static str,
         request: HttpRequest,
@@ -117,7 +117,7 @@ impl GrpcApi {
     }
 
     /// Serves a read-only Auth call: waits until this member is up to date (ReadIndex), then calls `read`.
-    async fn auth_read<T, U>(
+    async fn serve_auth_read<T, U>(
         &self,
         method: &'static str,
         request: &Request<T>,
@@ -163,54 +163,57 @@ impl GrpcApi {
             "AuthEnable" => {
                 let enable = |_: PbAuthEnableRequest| AuthOp::Enable(true);
                 let respond = |header| PbAuthEnableResponse { header };
-                self.auth_write("AuthEnable", request, enable, respond).await
+                self.serve_auth_write("AuthEnable", request, enable, respond).await
             }
             "AuthDisable" => {
                 let disable = |_: PbAuthDisableRequest| AuthOp::Enable(false);
                 let respond = |header| PbAuthDisableResponse { header };
-                self.auth_write("AuthDisable", request, disable, respond).await
+                self.serve_auth_write("AuthDisable", request, disable, respond).await
             }
             "AuthStatus" => serve_unary(request, |it| self.auth_status(it)).await,
             "Authenticate" => serve_unary(request, |it| self.authenticate(it)).await,
             "UserAdd" => {
                 let respond = |header| PbAuthUserAddResponse { header };
-                self.auth_write("UserAdd", request, AuthOp::UserAdd, respond).await
+                self.serve_auth_write("UserAdd", request, AuthOp::UserAdd, respond).await
             }
             "UserGet" => serve_unary(request, |it| self.user_get(it)).await,
             "UserList" => serve_unary(request, |it| self.user_list(it)).await,
             "UserDelete" => {
                 let respond = |header| PbAuthUserDeleteResponse { header };
-                self.auth_write("UserDelete", request, AuthOp::UserDelete, respond).await
+                self.serve_auth_write("UserDelete", request, AuthOp::UserDelete, respond).await
             }
             "UserChangePassword" => {
                 let respond = |header| PbAuthUserChangePasswordResponse { header };
-                self.auth_write("UserChangePassword", request, AuthOp::UserPassword, respond).await
+                self.serve_auth_write("UserChangePassword", request, AuthOp::UserPassword, respond)
+                    .await
             }
             "UserGrantRole" => {
                 let respond = |header| PbAuthUserGrantRoleResponse { header };
-                self.auth_write("UserGrantRole", request, AuthOp::UserGrant, respond).await
+                self.serve_auth_write("UserGrantRole", request, AuthOp::UserGrant, respond).await
             }
             "UserRevokeRole" => {
                 let respond = |header| PbAuthUserRevokeRoleResponse { header };
-                self.auth_write("UserRevokeRole", request, AuthOp::UserRevoke, respond).await
+                self.serve_auth_write("UserRevokeRole", request, AuthOp::UserRevoke, respond).await
             }
             "RoleAdd" => {
                 let respond = |header| PbAuthRoleAddResponse { header };
-                self.auth_write("RoleAdd", request, AuthOp::RoleAdd, respond).await
+                self.serve_auth_write("RoleAdd", request, AuthOp::RoleAdd, respond).await
             }
             "RoleGet" => serve_unary(request, |it| self.role_get(it)).await,
             "RoleList" => serve_unary(request, |it| self.role_list(it)).await,
             "RoleDelete" => {
                 let respond = |header| PbAuthRoleDeleteResponse { header };
-                self.auth_write("RoleDelete", request, AuthOp::RoleDelete, respond).await
+                self.serve_auth_write("RoleDelete", request, AuthOp::RoleDelete, respond).await
             }
             "RoleGrantPermission" => {
                 let respond = |header| PbAuthRoleGrantPermissionResponse { header };
-                self.auth_write("RoleGrantPermission", request, AuthOp::RoleGrant, respond).await
+                self.serve_auth_write("RoleGrantPermission", request, AuthOp::RoleGrant, respond)
+                    .await
             }
             "RoleRevokePermission" => {
                 let respond = |header| PbAuthRoleRevokePermissionResponse { header };
-                self.auth_write("RoleRevokePermission", request, AuthOp::RoleRevoke, respond).await
+                self.serve_auth_write("RoleRevokePermission", request, AuthOp::RoleRevoke, respond)
+                    .await
             }
             _ => Status::unimplemented(format!("not modelled: {path}")).into_http(),
         }
@@ -224,7 +227,8 @@ impl GrpcApi {
             auth.check_root(caller)?;
             Ok((auth.enabled, auth.revision()))
         };
-        let (header, (enabled, revision)) = self.auth_read("AuthStatus", &request, read).await?;
+        let (header, (enabled, revision)) =
+            self.serve_auth_read("AuthStatus", &request, read).await?;
         Ok(Response::new(AuthStatusResponse { header, enabled, revision }))
     }
 
@@ -234,7 +238,7 @@ impl GrpcApi {
     ) -> RpcResult<PbAuthUserGetResponse> {
         let name = request.get_ref().name.clone();
         let read = |auth: &AuthStore, caller: &AuthInfo| auth.user_roles(caller, &name);
-        let (header, roles) = self.auth_read("UserGet", &request, read).await?;
+        let (header, roles) = self.serve_auth_read("UserGet", &request, read).await?;
         Ok(Response::new(PbAuthUserGetResponse { header, roles }))
     }
 
@@ -244,7 +248,7 @@ impl GrpcApi {
     ) -> RpcResult<PbAuthUserListResponse> {
         let read =
             |auth: &AuthStore, it: &AuthInfo| auth.check_root(it).map(|()| auth.user_names());
-        let (header, users) = self.auth_read("UserList", &request, read).await?;
+        let (header, users) = self.serve_auth_read("UserList", &request, read).await?;
         Ok(Response::new(PbAuthUserListResponse { header, users }))
     }
 
@@ -254,7 +258,7 @@ impl GrpcApi {
     ) -> RpcResult<PbAuthRoleGetResponse> {
         let role = request.get_ref().role.clone();
         let read = |auth: &AuthStore, caller: &AuthInfo| auth.role_permissions(caller, &role);
-        let (header, permissions) = self.auth_read("RoleGet", &request, read).await?;
+        let (header, permissions) = self.serve_auth_read("RoleGet", &request, read).await?;
         let mut response = PbAuthRoleGetResponse { header, ..PbAuthRoleGetResponse::default() };
         for permission in permissions {
             // `etcd-client` does not export the permission type.
@@ -273,7 +277,7 @@ impl GrpcApi {
     ) -> RpcResult<PbAuthRoleListResponse> {
         let read =
             |auth: &AuthStore, it: &AuthInfo| auth.check_root(it).map(|()| auth.role_names());
-        let (header, roles) = self.auth_read("RoleList", &request, read).await?;
+        let (header, roles) = self.serve_auth_read("RoleList", &request, read).await?;
         Ok(Response::new(PbAuthRoleListResponse { header, roles }))
     }
 

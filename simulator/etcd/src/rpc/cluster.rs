@@ -33,10 +33,10 @@ impl PbClusterService for GrpcApi {
         let is_learner = request.is_learner;
         let member = PbMember { id, peer_ur_ls, is_learner, ..PbMember::default() };
         let checked = self.server.with_member_mut(|server, now| server.may_add(is_learner, now));
-        self.trace_rejection("add", checked)?;
+        self.trace_rejected_member_change("add", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Add(member.clone())).await?)?;
-        let header = self.header();
+        let header = self.header_without_revision();
         Ok(Response::new(PbMemberAddResponse { header, member: Some(member), members }))
     }
 
@@ -47,10 +47,13 @@ impl PbClusterService for GrpcApi {
         self.require_root(&self.begin_call("MemberRemove", &request)?)?;
         let id = request.into_inner().id;
         let checked = self.server.with_member_mut(|member, now| member.may_remove(id, now));
-        self.trace_rejection("remove", checked)?;
+        self.trace_rejected_member_change("remove", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Remove(id)).await?)?;
-        Ok(Response::new(PbMemberRemoveResponse { header: self.header(), members }))
+        Ok(Response::new(PbMemberRemoveResponse {
+            header: self.header_without_revision(),
+            members,
+        }))
     }
 
     async fn member_update(
@@ -63,7 +66,10 @@ impl PbClusterService for GrpcApi {
         let member =
             PbMember { id: request.id, peer_ur_ls: urls_to_strings(&urls), ..PbMember::default() };
         let members = members_from_result(self.server.replicate(Op::UpdateMember(member)).await?)?;
-        Ok(Response::new(PbMemberUpdateResponse { header: self.header(), members }))
+        Ok(Response::new(PbMemberUpdateResponse {
+            header: self.header_without_revision(),
+            members,
+        }))
     }
 
     async fn member_list(
@@ -76,7 +82,7 @@ impl PbClusterService for GrpcApi {
         }
         self.require_authenticated(&credentials)?;
         let members = self.server.with_member(|member| member.state().members.list());
-        Ok(Response::new(PbMemberListResponse { header: self.header(), members }))
+        Ok(Response::new(PbMemberListResponse { header: self.header_without_revision(), members }))
     }
 
     async fn member_promote(
@@ -85,14 +91,21 @@ impl PbClusterService for GrpcApi {
     ) -> RpcResult<PbMemberPromoteResponse> {
         self.require_root(&self.begin_call("MemberPromote", &request)?)?;
         let promoted = self.server.promote_learner(request.into_inner().id).await;
-        let members = members_from_result(self.trace_rejection("promote", promoted)?)?;
-        Ok(Response::new(PbMemberPromoteResponse { header: self.header(), members }))
+        let members = members_from_result(self.trace_rejected_member_change("promote", promoted)?)?;
+        Ok(Response::new(PbMemberPromoteResponse {
+            header: self.header_without_revision(),
+            members,
+        }))
     }
 }
 
 impl GrpcApi {
     /// If `result` is an error, logs it to the simulation trace, to help explain what the operator does next.
-    fn trace_rejection<T>(&self, verb: &str, result: Result<T, Failure>) -> Result<T, Failure> {
+    fn trace_rejected_member_change<T>(
+        &self,
+        verb: &str,
+        result: Result<T, Failure>,
+    ) -> Result<T, Failure> {
         result.inspect_err(|failure| {
             let process = self.server.process();
             process.trace(format_args!("rejects a request to {verb} a member: {failure}"));

@@ -8,7 +8,7 @@ use etcd_client::proto::{
 use prost::Message as _;
 use tonic::{Request, Response};
 
-use super::{GrpcApi, ResponseStream, RpcResult, ServedBy, result_mismatch_error};
+use super::{AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, result_mismatch_error};
 use crate::{
     command::Op,
     failure::Failure,
@@ -22,9 +22,12 @@ const PUT_OVERHEAD_BYTES: usize = 256;
 #[tonic::async_trait]
 impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
-        let served_by =
-            if request.get_ref().serializable { ServedBy::All } else { ServedBy::Voters };
-        let credentials = self.begin_call_served_by("Range", served_by, &request)?;
+        let served_by = if request.get_ref().serializable {
+            AllowedMemberRoles::All
+        } else {
+            AllowedMemberRoles::Voters
+        };
+        let credentials = self.begin_call_with_role_check("Range", served_by, &request)?;
         let request = request.into_inner();
         check_range(&request)?;
         if request.serializable {
@@ -64,7 +67,7 @@ impl PbKvService for GrpcApi {
         else {
             return Err(result_mismatch_error());
         };
-        response.header = self.header_for_applied(response.header);
+        response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
 
@@ -79,7 +82,7 @@ impl PbKvService for GrpcApi {
         else {
             return Err(result_mismatch_error());
         };
-        response.header = self.header_for_applied(response.header);
+        response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
 
@@ -102,10 +105,10 @@ impl PbKvService for GrpcApi {
             let caller = self.identify_caller(&credentials)?;
             self.server.with_member(|member| {
                 member.state().authorize_txn(&caller, &request)?;
-                member.state().store.read_txn(&request)
+                member.state().store.execute_read_only_txn(&request)
             })?
         };
-        response.header = self.header_for_applied(response.header);
+        response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
 

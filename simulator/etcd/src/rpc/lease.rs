@@ -78,7 +78,7 @@ impl PbLeaseService for GrpcApi {
         self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
         let left = self.server.lease_ttl(id).await?;
         let keys = if keys && left.is_some() {
-            self.server.with_member(|member| member.state().lease_keys(id))
+            self.server.with_member(|member| member.state().keys_attached_to_lease(id))
         } else {
             Vec::new()
         };

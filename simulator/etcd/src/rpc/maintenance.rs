@@ -11,7 +11,9 @@ use etcd_client::proto::{
 use sha2::{Digest as _, Sha256};
 use tonic::{Request, Response, Status};
 
-use super::{GrpcApi, ResponseStream, RpcResult, ServedBy, response_header, result_mismatch_error};
+use super::{
+    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header, result_mismatch_error,
+};
 use crate::{
     command::Op,
     database_file,
@@ -30,7 +32,8 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let credentials = self.begin_call_served_by("Status", ServedBy::All, &request)?;
+        let credentials =
+            self.begin_call_with_role_check("Status", AllowedMemberRoles::All, &request)?;
         self.to_maintenance_status(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
@@ -54,13 +57,13 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDefragmentRequest>,
     ) -> RpcResult<PbDefragmentResponse> {
-        self.begin_root_call("Defragment", &request)?;
+        self.begin_root_only_call("Defragment", &request)?;
         self.server.defragment().await;
         Ok(Response::new(PbDefragmentResponse::default()))
     }
 
     async fn hash(&self, request: Request<PbHashRequest>) -> RpcResult<PbHashResponse> {
-        self.begin_root_call("Hash", &request)?;
+        self.begin_root_only_call("Hash", &request)?;
         let header = self.header_with_revision();
         let store_hash = |member: &Member| {
             let store = &member.state().store;
@@ -70,7 +73,7 @@ impl PbMaintenanceService for GrpcApi {
     }
 
     async fn hash_kv(&self, request: Request<PbHashKvRequest>) -> RpcResult<PbHashKvResponse> {
-        self.begin_root_call("HashKV", &request)?;
+        self.begin_root_only_call("HashKV", &request)?;
         let requested = request.into_inner().revision;
         self.server.wait_for_defrag().await;
         let header = self.header_with_revision();
@@ -99,7 +102,8 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
-        let credentials = self.begin_call_served_by("Snapshot", ServedBy::All, &request)?;
+        let credentials =
+            self.begin_call_with_role_check("Snapshot", AllowedMemberRoles::All, &request)?;
         self.to_maintenance_status(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
@@ -129,7 +133,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbMoveLeaderRequest>,
     ) -> RpcResult<PbMoveLeaderResponse> {
-        self.begin_root_call("MoveLeader", &request)?;
+        self.begin_root_only_call("MoveLeader", &request)?;
         if !self.server.with_member(Member::is_leader) {
             return Err(Failure::NotLeader.into());
         }
@@ -141,7 +145,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDowngradeRequest>,
     ) -> RpcResult<PbDowngradeResponse> {
-        self.begin_root_call("Downgrade", &request)?;
+        self.begin_root_only_call("Downgrade", &request)?;
         let request = request.into_inner();
         self.server.wait_for_read_index().await?;
         let (cluster, enabled, is_supported) = self.server.with_member(|member| {
@@ -178,7 +182,11 @@ impl PbMaintenanceService for GrpcApi {
 
 impl GrpcApi {
     /// Starts a Maintenance call that needs the root role. Like [`Self::begin_call`], but also checks for that role.
-    fn begin_root_call<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
+    fn begin_root_only_call<T>(
+        &self,
+        method: &'static str,
+        request: &Request<T>,
+    ) -> Result<(), Status> {
         let credentials = self.begin_call(method, request)?;
         self.to_maintenance_status(self.require_root(&credentials))
     }

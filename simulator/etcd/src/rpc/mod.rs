@@ -37,7 +37,7 @@ pub(super) struct GrpcApi {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ServedBy {
+enum AllowedMemberRoles {
     All,
     Voters,
 }
@@ -47,7 +47,7 @@ impl GrpcApi {
         Self { server, client: None }
     }
 
-    pub(super) fn with_client_name(self, client: Option<String>) -> Self {
+    pub(super) fn with_client_common_name(self, client: Option<String>) -> Self {
         Self { client, ..self }
     }
 
@@ -60,7 +60,7 @@ impl GrpcApi {
                 let limit = self.server.with_member(|member| member.config().max_request)
                     + GRPC_OVERHEAD_BYTES;
                 let service = PbKvServer::new(this).max_decoding_message_size(limit);
-                translate_size_error(call_service(service, request).await)
+                translate_message_size_error(call_service(service, request).await)
             }
             _ if service == PbClusterServer::<Self>::NAME => {
                 call_service(PbClusterServer::new(this), request).await
@@ -86,21 +86,21 @@ impl GrpcApi {
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.begin_call_served_by(method, ServedBy::Voters, request)
+        self.begin_call_with_role_check(method, AllowedMemberRoles::Voters, request)
     }
 
     /// Counts a call and returns the caller's credentials. Fails if only voters serve the call and this member is a
     /// learner, or if the client set `require-leader` and this member knows no leader.
-    fn begin_call_served_by<T>(
+    fn begin_call_with_role_check<T>(
         &self,
         method: &'static str,
-        served_by: ServedBy,
+        served_by: AllowedMemberRoles,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
         self.server.process().count_call(method);
         let wants_leader = requires_leader(request);
         self.server.with_member(|member| {
-            if served_by == ServedBy::Voters && member.is_learner() {
+            if served_by == AllowedMemberRoles::Voters && member.is_learner() {
                 return Err(Failure::LearnerRefuses(member.quirks().learner_refusal));
             }
             if wants_leader && member.leader() == 0 {
@@ -114,12 +114,15 @@ impl GrpcApi {
     }
 
     /// Returns a response header without a revision, as used by cluster and maintenance calls.
-    fn header(&self) -> Option<PbResponseHeader> {
+    fn header_without_revision(&self) -> Option<PbResponseHeader> {
         self.server.with_member(|member| Some(response_header(member)))
     }
 
     /// Returns a response header for a write. Its revision comes from `applied`, or from the store if that is `None`.
-    fn header_for_applied(&self, applied: Option<PbResponseHeader>) -> Option<PbResponseHeader> {
+    fn header_with_applied_revision(
+        &self,
+        applied: Option<PbResponseHeader>,
+    ) -> Option<PbResponseHeader> {
         self.server.with_member(|member| {
             let revision = applied.map_or(member.state().store.revision(), |it| it.revision);
             Some(PbResponseHeader { revision, ..response_header(member) })
@@ -127,7 +130,7 @@ impl GrpcApi {
     }
 
     fn header_with_revision(&self) -> Option<PbResponseHeader> {
-        self.header_for_applied(None)
+        self.header_with_applied_revision(None)
     }
 }
 
@@ -137,7 +140,7 @@ fn requires_leader<T>(request: &tonic::Request<T>) -> bool {
 }
 
 /// Rewrites tonic's "message too large" error as the one that grpc-go returns. Other responses pass through.
-fn translate_size_error(response: Response<Body>) -> Response<Body> {
+fn translate_message_size_error(response: Response<Body>) -> Response<Body> {
     let status = Status::from_header_map(response.headers());
     let Some(status) = status.filter(|it| it.code() == Code::OutOfRange) else {
         return response;

@@ -87,8 +87,8 @@ impl WatchSession {
         loop {
             let result = tokio::select! {
                 biased;
-                _ = elections.tick(), if self.wants_leader => self.check_leader().await,
-                _ = reports.tick() => self.report_progress().await,
+                _ = elections.tick(), if self.wants_leader => self.close_if_leaderless().await,
+                _ = reports.tick() => self.send_progress_notifications().await,
                 () = self.responses.closed() => Err(StreamClosed),
                 request = requests.next() => match request {
                     Some(Ok(request)) => self.handle_request(request).await,
@@ -111,13 +111,13 @@ impl WatchSession {
         match request.request_union {
             Some(PbWatchRequestUnion::CreateRequest(create)) => {
                 if let Err(failure) = self.check_watch_permission(&create.key, &create.range_end) {
-                    return self.reject_watch(cancel_reason(&failure)).await;
+                    return self.reject_watch_request(format_watch_cancel_reason(&failure)).await;
                 }
                 let span = Span::new(&create.key, &create.range_end);
                 if let Some(reason) =
                     self.invalid_watch_reason(create.watch_id, &span, create.start_revision)
                 {
-                    return self.reject_watch(reason).await;
+                    return self.reject_watch_request(reason).await;
                 }
                 let id = match create.watch_id {
                     0 => self.next_free_watch_id(),
@@ -165,7 +165,7 @@ impl WatchSession {
         (from < 0 && refuses).then(|| Failure::Compacted.to_string())
     }
 
-    async fn reject_watch(&self, cancel_reason: String) -> Result<(), StreamClosed> {
+    async fn reject_watch_request(&self, cancel_reason: String) -> Result<(), StreamClosed> {
         let response =
             PbWatchResponse { created: true, canceled: true, cancel_reason, ..new_response(-1) };
         self.send_response(response).await
@@ -173,7 +173,7 @@ impl WatchSession {
 
     /// Closes the stream if there has been no leader for several election timeouts (`monitorLeader` in etcd's
     /// `interceptor.go`).
-    async fn check_leader(&mut self) -> Result<(), StreamClosed> {
+    async fn close_if_leaderless(&mut self) -> Result<(), StreamClosed> {
         let has_leader = self.server().with_member(|member| member.leader() != 0);
         self.without_leader = if has_leader { 0 } else { self.without_leader + 1 };
         if self.without_leader < MAX_LEADERLESS_CHECKS {
@@ -183,7 +183,7 @@ impl WatchSession {
         Err(StreamClosed)
     }
 
-    async fn report_progress(&mut self) -> Result<(), StreamClosed> {
+    async fn send_progress_notifications(&mut self) -> Result<(), StreamClosed> {
         let mut due = Vec::new();
         for (id, watcher) in &mut self.watchers {
             if let Some(is_idle) = &mut watcher.progress
@@ -258,7 +258,7 @@ fn new_response(watch_id: i64) -> PbWatchResponse {
 }
 
 /// Formats `failure` as the `cancel_reason` of a watch response, which has the text of a grpc-go status error.
-fn cancel_reason(failure: &Failure) -> String {
+fn format_watch_cancel_reason(failure: &Failure) -> String {
     format!("rpc error: code = {:?} desc = {failure}", failure.code())
 }
 

@@ -13,7 +13,7 @@ use super::Server;
 use crate::{
     command::Op,
     member::Member,
-    peers::protocol::{PeerResponse, RequestKind},
+    peers::protocol::{PeerOperation, PeerResponse},
     state::ALARM_CORRUPT,
 };
 
@@ -25,7 +25,7 @@ impl Server {
             if !self.with_member(Member::is_leader) {
                 continue;
             }
-            let Some(member_id) = self.first_differing_peer().await else { continue };
+            let Some(member_id) = self.first_peer_with_different_hash().await else { continue };
             // Only a leader that can still serve a linearizable read raises the alarm.
             if self.wait_for_read_index().await.is_ok() {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
@@ -37,7 +37,7 @@ impl Server {
 
     /// Hashes the keys at this member's current revision, and returns the lowest ID of a peer with a different hash.
     /// Ignores peers that have not reached that revision or that have a different compact revision.
-    async fn first_differing_peer(&self) -> Option<u64> {
+    async fn first_peer_with_different_hash(&self) -> Option<u64> {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();
             let peers = member.state().members.ids().filter(|id| *id != member.id());
@@ -46,7 +46,8 @@ impl Server {
         let (own_compacted, own_hash) = own?;
         peers.sort_unstable();
         for peer in peers {
-            let answer = self.peers.send_request(peer, RequestKind::HashAtRevision(revision)).await;
+            let answer =
+                self.peers.send_request(peer, PeerOperation::HashAtRevision(revision)).await;
             if let Some(PeerResponse::HashAtRevision(Some((compacted, hash)))) = answer
                 && compacted == own_compacted
                 && hash != own_hash

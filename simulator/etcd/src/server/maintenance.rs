@@ -20,7 +20,7 @@ use crate::{
     failure::Failure,
     member::Member,
     membership::quorum,
-    peers::protocol::{PeerResponse, RequestKind},
+    peers::protocol::{PeerOperation, PeerResponse},
     state::ALARM_CORRUPT,
     version::CorruptionAttribution,
 };
@@ -42,7 +42,7 @@ impl Server {
                 self.process.spawn(Arc::clone(self).run_periodic_compaction(period));
             }
             Some(AutoCompaction::Revision(revisions)) => {
-                let compacting = Arc::clone(self).run_revision_compaction(revisions);
+                let compacting = Arc::clone(self).run_compaction_by_revision(revisions);
                 self.process.spawn(compacting);
             }
             None => {}
@@ -73,25 +73,25 @@ impl Server {
                 continue;
             }
             due_after = interval;
-            if self.compact(revisions.front().copied().unwrap_or(0)).await {
+            if self.replicate_compaction(revisions.front().copied().unwrap_or(0)).await {
                 last = Instant::now();
             }
         }
     }
 
-    async fn run_revision_compaction(self: Arc<Self>, kept: i64) {
+    async fn run_compaction_by_revision(self: Arc<Self>, kept: i64) {
         let mut last = 0;
         loop {
             sleep(REVISION_COMPACTION_INTERVAL).await;
             let revision = self.with_member(|member| member.state().store.revision()) - kept;
             let is_due = revision > 0 && revision != last && self.with_member(Member::is_leader);
-            if is_due && self.compact(revision).await {
+            if is_due && self.replicate_compaction(revision).await {
                 last = revision;
             }
         }
     }
 
-    async fn compact(self: &Arc<Self>, revision: i64) -> bool {
+    async fn replicate_compaction(self: &Arc<Self>, revision: i64) -> bool {
         let request = PbCompactionRequest { revision, physical: false };
         let done = self.replicate(Op::Compact(request)).await;
         matches!(done, Ok(_) | Err(Failure::Compacted))
@@ -108,7 +108,7 @@ impl Server {
             sleep(interval).await;
             let (leads, revision) =
                 self.with_member(|member| (member.is_leader(), member.state().store.compacted()));
-            if leads && revision > compared && self.compare_hashes_at(revision).await {
+            if leads && revision > compared && self.compare_compaction_hashes(revision).await {
                 compared = revision;
             }
         }
@@ -116,7 +116,7 @@ impl Server {
 
     /// Compares the hashes that the members computed when they compacted to `revision`, and raises CORRUPT alarms if
     /// they differ. Returns `true` if every member supplied a hash.
-    async fn compare_hashes_at(self: &Arc<Self>, revision: i64) -> bool {
+    async fn compare_compaction_hashes(self: &Arc<Self>, revision: i64) -> bool {
         let (own, hash, peers) = self.with_member(|member| {
             let peers = member.state().members.ids();
             let peers: Vec<u64> = peers.filter(|id| *id != member.id()).collect();
@@ -126,14 +126,14 @@ impl Server {
         let (size, mut all_answered) = (peers.len() + 1, true);
         let mut by_hash = BTreeMap::from([(hash, vec![own])]);
         for peer in peers {
-            match self.peers.send_request(peer, RequestKind::Hash(revision)).await {
+            match self.peers.send_request(peer, PeerOperation::Hash(revision)).await {
                 Some(PeerResponse::Hash(Some(hash))) => by_hash.entry(hash).or_default().push(peer),
                 _ => all_answered = false,
             }
         }
         if by_hash.len() > 1 {
             let attribution = self.with_member(|member| member.quirks().names_the_corrupt);
-            for member_id in members_reported_corrupt(attribution, own, by_hash, size) {
+            for member_id in members_to_alarm_as_corrupt(attribution, own, by_hash, size) {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next comparison raises the alarm.
                 let _ = self.replicate(Op::Alarm(alarm)).await;
@@ -169,7 +169,7 @@ impl Server {
 }
 
 /// Chooses which members get a CORRUPT alarm when their hashes differ. ID 0 means that the culprit is unknown.
-fn members_reported_corrupt(
+fn members_to_alarm_as_corrupt(
     attribution: CorruptionAttribution,
     leader: u64,
     by_hash: BTreeMap<u32, Vec<u64>>,

@@ -25,15 +25,15 @@ use tokio::{
 
 use super::{
     command::Op,
-    crash::Crash,
-    member::{Effects, End, Member},
+    crash::EtcdPanic,
+    member::{End, Member, PendingSideEffects},
     peers::{self, Peers},
     process::{LogLevel, Process},
     state::ALARM_NO_SPACE,
 };
 
 /// How long a stopping member waits before it exits, so that its error responses to pending requests get sent.
-const EXIT_DELAY: Duration = Duration::from_millis(3);
+const RESPONSE_FLUSH_DELAY: Duration = Duration::from_millis(3);
 /// How long a starting member watches for peers to connect, so that it can hold its first election sooner.
 const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ pub(super) struct Server {
     member: Mutex<Member>,
     process: Arc<Process>,
     peers: Peers,
-    timer: Mutex<Timer>,
+    timer: Mutex<MemberDeadlines>,
     rearmed: Notify,
     leader: watch::Sender<u64>,
     revision: watch::Sender<i64>,
@@ -54,14 +54,14 @@ pub(super) struct Server {
 
 /// When the member's next tick is due and when its disk sync finishes, as times since the simulation started.
 #[derive(Clone, Copy, Debug, Default)]
-struct Timer {
+struct MemberDeadlines {
     tick_at: Duration,
     sync_at: Option<Duration>,
     /// The deadline that the timer task is currently sleeping until.
     armed_for: Option<Duration>,
 }
 
-impl Timer {
+impl MemberDeadlines {
     fn next_deadline(&self) -> Duration {
         self.sync_at.map_or(self.tick_at, |at| at.min(self.tick_at))
     }
@@ -91,7 +91,7 @@ impl Server {
         self.spawn_maintenance_tasks();
     }
 
-    pub(super) fn mark_serving(self: &Arc<Self>) {
+    pub(super) fn mark_serving_clients(self: &Arc<Self>) {
         self.serves.store(true, Ordering::Relaxed);
         self.process.register_server(self);
     }
@@ -109,7 +109,7 @@ impl Server {
     }
 
     /// Waits until the server stops accepting new clients.
-    pub(super) async fn wait_for_drain(&self) {
+    pub(super) async fn wait_until_draining(&self) {
         // The sender lives as long as this server.
         let _ = self.draining.subscribe().wait_for(|draining| *draining).await;
     }
@@ -126,7 +126,7 @@ impl Server {
         let now = self.process.now();
         let (result, effects, wake) = {
             let mut member = self.member.lock();
-            member.set_world_idle(self.process.is_network_fault_free(), now);
+            member.set_fault_free_period(self.process.is_network_fault_free(), now);
             member.pass_time(now);
             let result = act(&mut member, now);
             member.advance(now);
@@ -148,7 +148,7 @@ impl Server {
         }
     }
 
-    fn perform_effects(self: &Arc<Self>, effects: Effects) {
+    fn perform_effects(self: &Arc<Self>, effects: PendingSideEffects) {
         for line in &effects.lines {
             self.process.trace(line);
             self.process.log(LogLevel::Info, line, &[]);
@@ -172,7 +172,7 @@ impl Server {
             self.process.spawn(async move { drop(server.replicate(Op::Alarm(alarm)).await) });
         }
         if let Some(end) = effects.end {
-            self.handle_member_stop(end);
+            self.handle_member_termination(end);
         }
     }
 
@@ -191,7 +191,7 @@ impl Server {
     /// Drives the member's ticks and disk sync completions until the process exits.
     async fn run_timer_loop(self: Arc<Self>) {
         loop {
-            let (next, now) = self.arm_timer();
+            let (next, now) = self.record_sleep_deadline();
             if next > now {
                 let sleeping = sleep_until(Instant::now() + (next - now));
                 tokio::select! {
@@ -201,7 +201,7 @@ impl Server {
                 }
                 continue;
             }
-            if self.take_completed_sync(now) {
+            if self.take_completed_disk_sync(now) {
                 self.with_member_mut(Member::synced);
             } else {
                 self.with_member_mut(|_, _| ());
@@ -210,7 +210,7 @@ impl Server {
     }
 
     /// Records that the timer task is about to sleep until the next deadline. Returns `(deadline, current time)`.
-    fn arm_timer(&self) -> (Duration, Duration) {
+    fn record_sleep_deadline(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next_deadline();
         timer.armed_for = Some(next);
@@ -218,14 +218,14 @@ impl Server {
     }
 
     /// Returns `true` once, when the simulated disk sync in progress has finished by `now`.
-    fn take_completed_sync(&self, now: Duration) -> bool {
+    fn take_completed_disk_sync(&self, now: Duration) -> bool {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
     /// Brings the first election forward, as etcd does: immediately for a lone member, else once peers connect.
     async fn fast_forward_first_election(self: Arc<Self>) {
         let (is_enabled, size) = self.with_member(|member| {
-            let known = member.state().members.ids().count().max(self.peers.count() + 1);
+            let known = member.state().members.ids().count().max(self.peers.peer_count() + 1);
             (member.config().skip_initial_ticks, known)
         });
         if size == 1 {
@@ -243,7 +243,7 @@ impl Server {
         }
     }
 
-    fn handle_member_stop(self: &Arc<Self>, end: End) {
+    fn handle_member_termination(self: &Arc<Self>, end: End) {
         match end {
             End::Removed => {
                 let error = "the member has been permanently removed from the cluster";
@@ -252,7 +252,7 @@ impl Server {
                 self.process.log(LogLevel::Warn, advice, &[]);
                 self.process.trace(error);
                 if !self.serves.load(Ordering::Relaxed)
-                    && self.with_member(|member| member.coin_flip(0))
+                    && self.with_member(|member| member.goroutine_race_coin_flip(0))
                 {
                     // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
                     // has given up waiting for it to become ready.
@@ -264,11 +264,11 @@ impl Server {
             }
             End::LogLost { commit, last } => {
                 let version = self.with_member(Member::version);
-                self.process.crash(&Crash::LogLost { commit, last }, version);
+                self.process.crash(&EtcdPanic::LogLost { commit, last }, version);
             }
             End::LeftBehind(determined) => {
                 let version = self.with_member(Member::version);
-                self.process.exit_invalid_downgrade(version, determined);
+                self.process.exit_with_downgrade_error(version, determined);
             }
             End::DiskFull => {
                 let data_dir = self.with_member(|member| member.config().data_dir.clone());
@@ -286,11 +286,11 @@ impl Server {
         {
             let mut member = self.member.lock();
             member.fail_requests();
-            member.sync_log();
+            member.sync_commit_index();
         }
         let server = Arc::clone(self);
         self.process.spawn(async move {
-            sleep(EXIT_DELAY).await;
+            sleep(RESPONSE_FLUSH_DELAY).await;
             server.process.exit(code);
         });
     }

@@ -14,7 +14,7 @@ use crate::{
     failure::Failure,
     member::{Answer, Member},
     membership::Change,
-    peers::protocol::{PeerResponse, RequestKind},
+    peers::protocol::{PeerOperation, PeerResponse},
     state::Applied,
 };
 
@@ -32,11 +32,11 @@ impl Server {
     }
 
     pub(crate) async fn replicate(self: &Arc<Self>, op: Op) -> Result<Applied, Failure> {
-        self.replicate_as(None, op).await
+        self.replicate_with_caller_auth(None, op).await
     }
 
     /// Proposes `op` through Raft and waits for the result. `caller`'s permissions are checked when `op` is applied.
-    pub(crate) async fn replicate_as(
+    pub(crate) async fn replicate_with_caller_auth(
         self: &Arc<Self>,
         caller: Option<AuthInfo>,
         op: Op,
@@ -45,8 +45,9 @@ impl Server {
         let started = self.process.now();
         // Without a leader, etcd's Raft accepts no proposals, so a timeout is a context deadline error. After the
         // proposal is accepted, it is a request timeout.
-        let proposal =
-            self.await_leader_and_propose(|member| member.propose_as(op.clone(), caller.clone()));
+        let proposal = self.await_leader_and_propose(|member| {
+            member.propose_for_caller(op.clone(), caller.clone())
+        });
         let answer =
             timeout_at(deadline, proposal).await.map_err(|_| Failure::DeadlineExceeded)??;
         let applied = async {
@@ -89,7 +90,7 @@ impl Server {
     }
 
     /// Whether [`Self::wait_for_read_index`] would succeed immediately.
-    pub(crate) fn can_confirm_reads(&self) -> bool {
+    pub(crate) fn can_read_index_immediately(&self) -> bool {
         let now = self.process.now();
         self.with_member(|member| member.can_confirm_reads(now))
     }
@@ -111,7 +112,7 @@ impl Server {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
-        self.forward_to_leader(RequestKind::Promote(id), |response| match response {
+        self.forward_to_leader(PeerOperation::Promote(id), |response| match response {
             PeerResponse::Members(members) => Some(Ok(Applied::Members(members))),
             PeerResponse::Refused(
                 failure @ (Failure::LearnerNotReady
@@ -135,7 +136,7 @@ impl Server {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
-        self.forward_to_leader(RequestKind::RenewLease(id), |response| match response {
+        self.forward_to_leader(PeerOperation::RenewLease(id), |response| match response {
             PeerResponse::Seconds(seconds) => Some(Ok(seconds)),
             PeerResponse::Refused(failure @ Failure::LeaseNotFound) => Some(Err(failure)),
             _ => None,
@@ -151,7 +152,7 @@ impl Server {
         if self.with_member(Member::is_leader) {
             return Ok(self.with_member_mut(|member, now| member.lease_ttl(id, now)));
         }
-        self.forward_to_leader(RequestKind::LeaseTtl(id), |response| match response {
+        self.forward_to_leader(PeerOperation::LeaseTtl(id), |response| match response {
             PeerResponse::LeaseTtl(left) => Some(Ok(left)),
             _ => None,
         })
@@ -184,7 +185,7 @@ impl Server {
     /// Sends a request to the leader. Retries until `accept` maps a response to `Some`, or the request times out.
     async fn forward_to_leader<T>(
         &self,
-        kind: RequestKind,
+        kind: PeerOperation,
         accept: fn(PeerResponse) -> Option<Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let deadline = self.request_deadline();

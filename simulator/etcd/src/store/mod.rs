@@ -39,7 +39,7 @@ struct KeyVersion {
 }
 
 impl KeyVersion {
-    fn bytes(&self) -> i64 {
+    fn size_bytes(&self) -> i64 {
         let bytes = self.kv.key.len() + self.kv.value.len() + KEY_OVERHEAD_BYTES;
         i64::try_from(bytes).unwrap_or(i64::MAX)
     }
@@ -112,7 +112,7 @@ impl Store {
     }
 
     /// Simulates a large database: raises the reported size to at least `bytes` without storing any data.
-    pub(super) fn grow_to(&mut self, bytes: i64) {
+    pub(super) fn inflate_size_to(&mut self, bytes: i64) {
         let missing = (bytes - self.bytes).max(0);
         self.synthetic += missing;
         self.bytes += missing;
@@ -140,7 +140,7 @@ impl Store {
                 if is_deletion { last + 1 } else { last }
             });
             for at in history.drain(..keep_from) {
-                *bytes -= versions.remove(&at).map_or(0, |version| version.bytes());
+                *bytes -= versions.remove(&at).map_or(0, |version| version.size_bytes());
             }
             !history.is_empty()
         });
@@ -168,8 +168,10 @@ impl Store {
     }
 
     pub(super) fn keys_with_lease(&self, lease: i64) -> Vec<Vec<u8>> {
-        let live =
-            self.index.values().filter_map(|history| self.live_version_at(history, self.revision));
+        let live = self
+            .index
+            .values()
+            .filter_map(|history| self.live_key_value_at_revision(history, self.revision));
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
@@ -194,16 +196,20 @@ impl Store {
     }
 
     fn insert(&mut self, at: HistoryPosition, version: KeyVersion) {
-        self.bytes += version.bytes();
+        self.bytes += version.size_bytes();
         self.index.entry(version.kv.key.clone()).or_default().push(at);
         self.versions.insert(at, version);
     }
 
     fn get_at_revision(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
-        self.live_version_at(self.index.get(key)?, revision)
+        self.live_key_value_at_revision(self.index.get(key)?, revision)
     }
 
-    fn live_version_at(&self, history: &[HistoryPosition], revision: i64) -> Option<&PbKeyValue> {
+    fn live_key_value_at_revision(
+        &self,
+        history: &[HistoryPosition],
+        revision: i64,
+    ) -> Option<&PbKeyValue> {
         let at = history.iter().rev().find(|at| at.revision <= revision)?;
         self.versions.get(at).filter(|version| !version.deleted).map(|version| &version.kv)
     }

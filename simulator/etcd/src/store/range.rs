@@ -52,10 +52,14 @@ pub(crate) fn check_range(request: &PbRangeRequest) -> Result<(), Failure> {
 
 impl Store {
     pub(crate) fn range(&self, request: &PbRangeRequest) -> Result<PbRangeResponse, Failure> {
-        self.range_at(request, self.revision)
+        self.range_as_of_revision(request, self.revision)
     }
 
-    fn range_at(&self, request: &PbRangeRequest, now: i64) -> Result<PbRangeResponse, Failure> {
+    fn range_as_of_revision(
+        &self,
+        request: &PbRangeRequest,
+        now: i64,
+    ) -> Result<PbRangeResponse, Failure> {
         if request.revision > now {
             return Err(Failure::FutureRevision);
         }
@@ -93,14 +97,14 @@ impl Store {
         }
         self.index
             .range((Bound::Included(span.from.clone()), span.to.clone()))
-            .filter_map(|(_, history)| self.live_version_at(history, revision))
+            .filter_map(|(_, history)| self.live_key_value_at_revision(history, revision))
             .collect()
     }
 }
 
 impl WriteTxn<'_> {
     pub(super) fn range(&self, request: &PbRangeRequest) -> Result<PbRangeResponse, Failure> {
-        self.store.range_at(request, self.revision())
+        self.store.range_as_of_revision(request, self.revision())
     }
 }
 

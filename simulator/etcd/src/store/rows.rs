@@ -15,7 +15,7 @@ const CORRUPTION_MARKER: [u8; 2] = [0x78, 1];
 
 impl Store {
     /// Returns all key versions as database rows, in revision order.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = Row> {
+    pub(crate) fn database_rows(&self) -> impl Iterator<Item = Row> {
         let versions = self.versions.iter();
         versions.map(|(at, version)| self.encode_row(*at, version))
     }
@@ -47,7 +47,7 @@ impl Store {
         for (at, version) in &self.versions {
             let is_old = at.revision <= self.compacted;
             if at.revision <= revision && (!is_old || live.is_empty() || live.contains(at)) {
-                hasher.add(&self.encode_row(*at, version));
+                hasher.add_row(&self.encode_row(*at, version));
             }
         }
         hasher.finish()

@@ -15,8 +15,8 @@ use super::{Failure, Span, Store, WriteTxn, range};
 /// Validates a transaction as etcd does before reading any data.
 pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
     check_operations(request, max_ops)?;
-    check_overlaps(&request.success)?;
-    check_overlaps(&request.failure).map(drop)
+    check_branch_key_conflicts(&request.success)?;
+    check_branch_key_conflicts(&request.failure).map(drop)
 }
 
 /// Validates a transaction's operations. A nested transaction may only use what its parent leaves of `max_ops`
@@ -63,7 +63,7 @@ impl BranchWrites {
 
 /// Returns the keys that a transaction branch puts and deletes. Fails if the branch puts a key twice, or both puts and
 /// deletes a key. Checks in the same order as `checkIntervals` in etcd's `key.go`.
-fn check_overlaps(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
+fn check_branch_key_conflicts(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
     let mut writes = BranchWrites::default();
     for op in branch {
         if let Some(Op::RequestDeleteRange(delete)) = &op.request {
@@ -73,7 +73,10 @@ fn check_overlaps(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
     for op in branch {
         if let Some(Op::RequestTxn(txn)) = &op.request {
             // Only one of the two branches runs, so they may overlap each other.
-            let (success, failure) = (check_overlaps(&txn.success)?, check_overlaps(&txn.failure)?);
+            let (success, failure) = (
+                check_branch_key_conflicts(&txn.success)?,
+                check_branch_key_conflicts(&txn.failure)?,
+            );
             writes.add_puts([success.puts, failure.puts].concat())?;
             writes.deletes.extend(success.deletes.into_iter().chain(failure.deletes));
         }
@@ -128,25 +131,32 @@ pub(crate) fn referenced_leases(request: &PbTxnRequest) -> Vec<i64> {
 }
 
 impl Store {
-    pub(crate) fn read_txn(&self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
+    pub(crate) fn execute_read_only_txn(
+        &self,
+        request: &PbTxnRequest,
+    ) -> Result<PbTxnResponse, Failure> {
         // Nothing is written, so the copy shows the same revision as the original.
         self.clone().write().txn(request)
     }
 }
 
 /// The branch taken by a transaction and by each nested one, in execution order: `true` for the success branch.
-type BranchChoices = VecDeque<bool>;
+type TxnBranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
-        let mut path = BranchChoices::new();
-        self.plan(request, &mut path)?;
+        let mut path = TxnBranchChoices::new();
+        self.choose_and_check_branches(request, &mut path)?;
         self.execute(request, &mut path)
     }
 
     /// Works out which branch the transaction and each nested one will take, and appends the choices to `path`. Reports
     /// any error now, before the first write (`compareToPath` and `checkTxn` in etcd's `txn.go`).
-    fn plan(&self, request: &PbTxnRequest, path: &mut BranchChoices) -> Result<(), Failure> {
+    fn choose_and_check_branches(
+        &self,
+        request: &PbTxnRequest,
+        path: &mut TxnBranchChoices,
+    ) -> Result<(), Failure> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         path.push_back(succeeded);
         let branch = if succeeded { &request.success } else { &request.failure };
@@ -157,7 +167,7 @@ impl WriteTxn<'_> {
                     let current = self.store.get_at_revision(&put.key, self.now.revision);
                     current.ok_or(Failure::KeyNotFound)?;
                 }
-                Some(Op::RequestTxn(txn)) => self.plan(txn, path)?,
+                Some(Op::RequestTxn(txn)) => self.choose_and_check_branches(txn, path)?,
                 _ => {}
             }
         }
@@ -167,7 +177,7 @@ impl WriteTxn<'_> {
     fn execute(
         &mut self,
         request: &PbTxnRequest,
-        path: &mut BranchChoices,
+        path: &mut TxnBranchChoices,
     ) -> Result<PbTxnResponse, Failure> {
         let succeeded = path.pop_front().expect("`plan` visited every transaction that runs");
         let branch = if succeeded { &request.success } else { &request.failure };
@@ -182,27 +192,27 @@ impl WriteTxn<'_> {
     fn execute_op(
         &mut self,
         op: &PbTxnRequestOp,
-        path: &mut BranchChoices,
+        path: &mut TxnBranchChoices,
     ) -> Result<PbResponseOp, Failure> {
         let response = match &op.request {
             Some(Op::RequestRange(range)) => {
                 let mut response = self.range(range)?;
-                response.header = self.header();
+                response.header = self.response_header();
                 PbTxnOpResponse::ResponseRange(response)
             }
             Some(Op::RequestPut(put)) => {
                 let mut response = self.put(put)?;
-                response.header = self.header();
+                response.header = self.response_header();
                 PbTxnOpResponse::ResponsePut(response)
             }
             Some(Op::RequestDeleteRange(delete)) => {
                 let mut response = self.delete(delete);
-                response.header = self.header();
+                response.header = self.response_header();
                 PbTxnOpResponse::ResponseDeleteRange(response)
             }
             Some(Op::RequestTxn(txn)) => {
                 let mut response = self.execute(txn, path)?;
-                response.header = self.header();
+                response.header = self.response_header();
                 PbTxnOpResponse::ResponseTxn(response)
             }
             None => return Err(Failure::KeyNotFound),
@@ -210,7 +220,7 @@ impl WriteTxn<'_> {
         Ok(PbResponseOp { response: Some(response) })
     }
 
-    fn header(&self) -> Option<PbResponseHeader> {
+    fn response_header(&self) -> Option<PbResponseHeader> {
         Some(PbResponseHeader { revision: self.revision(), ..PbResponseHeader::default() })
     }
 

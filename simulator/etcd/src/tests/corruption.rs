@@ -21,12 +21,12 @@ async fn corrupt_the_leader(mut world: World, flags: &str) -> (Vec<u64>, u64, u6
     let mut client = world.client(&leader).await;
     let written = client.put("key", "value", None).await.expect("a write");
     client.compact(written.header().expect("a header").revision(), None).await.expect("compacted");
-    assert!(world.running(&leader).corrupt_database());
+    assert!(world.running(&leader).flip_database_bit());
     sleep(Duration::from_secs(10)).await;
     let alarms = client.alarm(AlarmAction::Get, AlarmType::None, None).await.expect("alarms");
     let named: Vec<u64> = alarms.alarms().iter().map(|alarm| alarm.member_id()).collect();
     assert_eq!(world.running(&leader).has_corrupt_alarm(), !named.is_empty());
-    let id = |name: &str| world.running(name).glance().expect("the member serves").id;
+    let id = |name: &str| world.running(name).status_snapshot().expect("the member serves").id;
     let followers = MEMBERS.into_iter().filter(|name| *name != leader);
     (named, id(&leader), followers.map(id).min().expect("a follower"))
 }

@@ -18,7 +18,7 @@ pub(super) fn render_metrics(server: &Arc<Server>) -> String {
     let local = server.with_member(Member::id);
     let _ =
         writeln!(text, "# TYPE etcd_server_id gauge\netcd_server_id{{server_id=\"{local:x}\"}} 1");
-    for (remote, is_connected) in server.peers().connections() {
+    for (remote, is_connected) in server.peers().peer_connection_states() {
         let (name, value) = ("etcd_network_active_peers", i64::from(is_connected));
         let _ = writeln!(text, "{name}{{Local=\"{local:x}\",Remote=\"{remote:x}\"}} {value}");
     }

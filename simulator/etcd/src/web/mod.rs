@@ -19,7 +19,7 @@ use super::{
     server::Server,
     tls,
 };
-use pages::PortKind;
+use pages::ListenPortKind;
 use simulator_net::{Listener, Stream};
 use sniff::{Protocol, detect_protocol};
 
@@ -27,7 +27,7 @@ pub(super) use pages::peek_http_status;
 
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
-        let serving = serve_http1(Arc::clone(&server), stream, PortKind::Metrics);
+        let serving = serve_http1(Arc::clone(&server), stream, ListenPortKind::Metrics);
         server.process().spawn(serving);
     }
 }
@@ -43,7 +43,7 @@ pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Lis
     };
     tokio::select! {
         biased;
-        () = server.wait_for_drain() => {}
+        () = server.wait_until_draining() => {}
         () = accepting => {}
     }
 }
@@ -62,9 +62,9 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
     match protocol {
         Protocol::Tls if serves(true) => match accept_tls(&server, stream).await {
             Ok((Protocol::Grpc, stream, name)) => {
-                serve_grpc(api.with_client_name(name), server, stream).await
+                serve_grpc(api.with_client_common_name(name), server, stream).await
             }
-            Ok((_, stream, _)) => serve_http1(server, stream, PortKind::Clients).await,
+            Ok((_, stream, _)) => serve_http1(server, stream, ListenPortKind::Clients).await,
             Err(error) => {
                 let message = "rejected connection on client endpoint";
                 let error = error.to_string();
@@ -72,7 +72,9 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
             }
         },
         Protocol::Grpc if serves(false) => serve_grpc(api, server, stream).await,
-        Protocol::Http if serves(false) => serve_http1(server, stream, PortKind::Clients).await,
+        Protocol::Http if serves(false) => {
+            serve_http1(server, stream, ListenPortKind::Clients).await
+        }
         // The client used TLS on a plaintext port, or the reverse.
         _ => {}
     }
@@ -84,7 +86,7 @@ async fn accept_tls(
     stream: Stream,
 ) -> io::Result<(Protocol, Stream, Option<String>)> {
     let tls = server.with_member(|member| member.config().tls.clone());
-    let (stream, name) = tls::accept(server.process(), tls.as_ref(), stream).await?;
+    let (stream, name) = tls::accept_tls_handshake(server.process(), tls.as_ref(), stream).await?;
     let (protocol, stream) = detect_protocol(stream).await?;
     Ok((protocol, stream, name))
 }
@@ -101,7 +103,7 @@ async fn serve_grpc(api: GrpcApi, server: Arc<Server>, stream: Stream) {
     let _ = connection.await;
 }
 
-async fn serve_http1(server: Arc<Server>, stream: Stream, port: PortKind) {
+async fn serve_http1(server: Arc<Server>, stream: Stream, port: ListenPortKind) {
     let service = service_fn(move |request| {
         let server = Arc::clone(&server);
         async move { Ok::<_, Infallible>(pages::handle_request(&server, &request, port).await) }

@@ -14,7 +14,7 @@ use crate::{failure::Failure, member::Member, server::Server, state::ALARM_NO_SP
 type HttpResponse = Response<String>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PortKind {
+pub(super) enum ListenPortKind {
     Clients,
     Metrics,
 }
@@ -22,20 +22,20 @@ pub(super) enum PortKind {
 pub(super) async fn handle_request<B>(
     server: &Arc<Server>,
     request: &Request<B>,
-    port: PortKind,
+    port: ListenPortKind,
 ) -> HttpResponse {
-    route_request(server, request, port, ReadMode::ReadIndex).await
+    route_request(server, request, port, HealthCheckReadMode::ReadIndex).await
 }
 
 /// Passes an HTTP request to its endpoint. `read` says whether health checks do or skip their linearizable read.
 async fn route_request<B>(
     server: &Arc<Server>,
     request: &Request<B>,
-    port: PortKind,
-    read: ReadMode,
+    port: ListenPortKind,
+    read: HealthCheckReadMode,
 ) -> HttpResponse {
     if let Some(call) = request.uri().path().strip_prefix("/v3/")
-        && (request.method(), port) == (&Method::POST, PortKind::Clients)
+        && (request.method(), port) == (&Method::POST, ListenPortKind::Clients)
     {
         let (status, body) =
             server.with_member(|member| json_gateway::handle_gateway_call(member, call));
@@ -44,7 +44,7 @@ async fn route_request<B>(
     if request.method() != Method::GET {
         return text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
     }
-    let query = Query(request.uri().query().unwrap_or_default());
+    let query = QueryString(request.uri().query().unwrap_or_default());
     let quirks = server.with_member(Member::quirks);
     let path = request.uri().path();
     if ["/health", "/livez", "/readyz"].contains(&path) {
@@ -56,7 +56,7 @@ async fn route_request<B>(
         "/livez" if quirks.livez_and_readyz => handle_livez(&query),
         "/readyz" if quirks.livez_and_readyz => handle_readyz(server, &query, read).await,
         "/metrics" => text_response(StatusCode::OK, render_metrics(server)),
-        "/version" if port == PortKind::Clients => {
+        "/version" if port == ListenPortKind::Clients => {
             text_response(StatusCode::OK, version_json(server))
         }
         _ => text_response(StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
@@ -66,23 +66,24 @@ async fn route_request<B>(
 /// Predicts the HTTP status of a GET for `path` on the metrics port, without network traffic. Returns `None` if the
 /// request might block, for example on a linearizable read.
 pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
-    if !server.can_confirm_reads() {
+    if !server.can_read_index_immediately() {
         return None;
     }
     let request = Request::get(path).body(()).ok()?;
-    let page = route_request(server, &request, PortKind::Metrics, ReadMode::Skipped);
+    let page =
+        route_request(server, &request, ListenPortKind::Metrics, HealthCheckReadMode::Skipped);
     page.now_or_never().map(|page| page.status())
 }
 
 /// How a health check performs its linearizable read.
 #[derive(Clone, Copy)]
-enum ReadMode {
+enum HealthCheckReadMode {
     ReadIndex,
     /// Skip the linearizable read, because the caller has already checked that it would succeed immediately.
     Skipped,
 }
 
-impl ReadMode {
+impl HealthCheckReadMode {
     async fn confirm_read(self, server: &Arc<Server>) -> Result<(), Failure> {
         match self {
             Self::ReadIndex => server.wait_for_read_index().await,
@@ -91,10 +92,10 @@ impl ReadMode {
     }
 }
 
-struct Query<'a>(&'a str);
+struct QueryString<'a>(&'a str);
 
-impl Query<'_> {
-    fn has_value(&self, name: &str, value: &str) -> bool {
+impl QueryString<'_> {
+    fn has_param_with_value(&self, name: &str, value: &str) -> bool {
         self.0.split('&').any(|pair| pair.split_once('=') == Some((name, value)))
     }
 
@@ -103,7 +104,11 @@ impl Query<'_> {
     }
 }
 
-async fn handle_health(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) -> HttpResponse {
+async fn handle_health(
+    server: &Arc<Server>,
+    query: &QueryString<'_>,
+    read: HealthCheckReadMode,
+) -> HttpResponse {
     let reason = unhealthy_reason(server, query, read).await;
     let with_reason = server.with_member(|member| member.quirks().health_has_reason);
     let healthy = reason.is_none();
@@ -121,12 +126,12 @@ async fn handle_health(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) 
 
 async fn unhealthy_reason(
     server: &Arc<Server>,
-    query: &Query<'_>,
-    read: ReadMode,
+    query: &QueryString<'_>,
+    read: HealthCheckReadMode,
 ) -> Option<String> {
     for alarm in server.with_member(|member| member.state().alarms()) {
         let name = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
-        if !query.has_value("exclude", name) {
+        if !query.has_param_with_value("exclude", name) {
             return Some(format!("ALARM {name}"));
         }
     }
@@ -134,7 +139,7 @@ async fn unhealthy_reason(
     if query.has_param("etcdctl") && server.with_member(Member::is_learner) {
         return Some("rpc not supported for learner".to_owned());
     }
-    if query.has_value("serializable", "true") {
+    if query.has_param_with_value("serializable", "true") {
         return None;
     }
     if server.with_member(Member::leader) == 0 {
@@ -144,14 +149,18 @@ async fn unhealthy_reason(
     failed.map(|failure| format!("RANGE ERROR:{failure}"))
 }
 
-fn handle_livez(query: &Query<'_>) -> HttpResponse {
-    render_checks(vec![("serializable_read", Ok(()))], query)
+fn handle_livez(query: &QueryString<'_>) -> HttpResponse {
+    render_health_checks(vec![("serializable_read", Ok(()))], query)
 }
 
-async fn handle_readyz(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) -> HttpResponse {
+async fn handle_readyz(
+    server: &Arc<Server>,
+    query: &QueryString<'_>,
+    read: HealthCheckReadMode,
+) -> HttpResponse {
     let mut checks =
-        vec![("data_corruption", check_data_corruption(server)), ("serializable_read", Ok(()))];
-    if !query.has_value("exclude", "linearizable_read") {
+        vec![("data_corruption", check_no_corrupt_alarm(server)), ("serializable_read", Ok(()))];
+    if !query.has_param_with_value("exclude", "linearizable_read") {
         let read = read.confirm_read(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", read));
     }
@@ -163,18 +172,21 @@ async fn handle_readyz(server: &Arc<Server>, query: &Query<'_>, read: ReadMode) 
         };
         checks.push(("non_learner", learner));
     }
-    checks.retain(|(name, _)| !query.has_value("exclude", name));
-    render_checks(checks, query)
+    checks.retain(|(name, _)| !query.has_param_with_value("exclude", name));
+    render_health_checks(checks, query)
 }
 
-fn check_data_corruption(server: &Arc<Server>) -> Result<(), String> {
+fn check_no_corrupt_alarm(server: &Arc<Server>) -> Result<(), String> {
     let corrupt = server.with_member(|member| {
         member.state().alarms().into_iter().any(|alarm| alarm.alarm != ALARM_NO_SPACE)
     });
     if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
 }
 
-fn render_checks(checks: Vec<(&str, Result<(), String>)>, query: &Query<'_>) -> HttpResponse {
+fn render_health_checks(
+    checks: Vec<(&str, Result<(), String>)>,
+    query: &QueryString<'_>,
+) -> HttpResponse {
     let healthy = checks.iter().all(|(_, result)| result.is_ok());
     let mut reason = String::new();
     for (name, result) in checks {

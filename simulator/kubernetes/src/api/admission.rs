@@ -28,10 +28,10 @@ impl ApiServer {
         }
         // LimitRanger skips terminating objects, so that their finalizers can be removed.
         if live.is_none_or(|live| live["metadata"]["deletionTimestamp"].is_null()) {
-            self.check_limits(r, object)?;
+            self.check_limit_ranges(r, object)?;
         }
         if live.is_none() {
-            self.check_policies(r, object)?;
+            self.check_pod_owner_policy(r, object)?;
         }
         self.charge_quotas(writer, r, object, live)
     }

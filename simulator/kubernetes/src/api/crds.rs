@@ -12,7 +12,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-pub(super) use self::conditions::{initial_status, stored_versions};
+pub(super) use self::conditions::{initial_crd_status, stored_versions};
 use super::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause, condition, jsonpath,
     kinds::CRD_CLEANUP_FINALIZER, metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
@@ -24,7 +24,12 @@ const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
 pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
-    conditions::set_condition(definition, "Terminating", conditions::DELETION_PENDING, now);
+    conditions::set_condition(
+        definition,
+        "Terminating",
+        conditions::CONDITION_DELETION_PENDING,
+        now,
+    );
     let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
     held.push(CRD_CLEANUP_FINALIZER.into());
     metadata::metadata_mut(definition).insert("finalizers".into(), held.into());
@@ -40,28 +45,30 @@ impl ApiServer {
     }
 
     /// If the CRD of `r` was only just established, returns the time until which a create request must wait.
-    pub(super) fn create_delay_deadline(
+    pub(super) fn new_crd_create_delay_end(
         &self,
         arrived: Timestamp,
         r: &Resource,
     ) -> Option<Timestamp> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id)?;
         let established =
-            condition::find(definition, "Established")?["lastTransitionTime"].as_str()?;
+            condition::find_condition(definition, "Established")?["lastTransitionTime"].as_str()?;
         let established: Timestamp = established.parse().ok()?;
         (arrived < established + NEW_CRD_CREATE_DELAY).then_some(arrived + NEW_CRD_CREATE_DELAY)
     }
 
     pub(super) fn check_crd_not_terminating(&self, r: &Resource, name: &str) -> ApiResult<()> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
-        if definition.is_some_and(|definition| condition::is_true(definition, "Terminating")) {
+        if definition
+            .is_some_and(|definition| condition::has_true_condition(definition, "Terminating"))
+        {
             let why = "create not allowed while custom resource definition is terminating";
             return Err(ApiError::forbidden(r, name, why));
         }
         Ok(())
     }
 
-    pub(super) fn validate_custom(
+    pub(super) fn validate_custom_resource(
         &self,
         r: &Resource,
         object: &Value,

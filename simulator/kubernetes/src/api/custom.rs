@@ -6,7 +6,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use serde_json::Value;
 
-use super::{Resource, jsonpath::JsonPath, kinds::Kind, names::version_priority};
+use super::{Resource, jsonpath::JsonPath, kinds::Kind, names::api_version_sort_key};
 use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 
 /// A custom resource kind with all its served versions.
@@ -70,14 +70,14 @@ impl CustomKind {
 
     /// Returns a stored object pruned and defaulted according to the current CRD schema.
     pub(crate) fn prune_and_default(&self, r: &Resource, stored: Arc<Value>) -> Arc<Value> {
-        let Some(version) = self.version(r) else { return stored };
+        let Some(version) = self.served_version_for(r) else { return stored };
         let mut shaped = (*stored).clone();
         version.schema.prune(&mut shaped);
         version.schema.apply_defaults(&mut shaped);
         if shaped == *stored { stored } else { Arc::new(shaped) }
     }
 
-    pub(crate) fn version(&self, r: &Resource) -> Option<&CustomVersion> {
+    pub(crate) fn served_version_for(&self, r: &Resource) -> Option<&CustomVersion> {
         self.versions.iter().find(|version| version.resource.version == r.version)
     }
 
@@ -120,8 +120,8 @@ fn deprecation_warning(definition: &Value, version: &Value) -> String {
     let versions = spec["versions"].as_array().into_iter().flatten();
     let in_use = versions.filter(|it| it["served"] == true && it["deprecated"] != true);
     let newer = in_use.map(|it| string_or_empty(&it["name"]));
-    let newer = newer.filter(|it| version_priority(it) > version_priority(&old));
-    let newest = newer.max_by_key(|it| version_priority(it));
+    let newer = newer.filter(|it| api_version_sort_key(it) > api_version_sort_key(&old));
+    let newest = newer.max_by_key(|it| api_version_sort_key(it));
     let instead = newest.map(|newest| format!("; use {group}/{newest} {kind}"));
     let instead = instead.unwrap_or_default();
     format!("{group}/{old} {kind} is deprecated{instead}")

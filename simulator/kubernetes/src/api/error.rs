@@ -34,7 +34,7 @@ pub struct StatusCause {
 
 impl StatusCause {
     pub fn required(field: impl Into<String>, detail: impl Display) -> Self {
-        Self::new("FieldValueRequired", field, with_detail("Required value", detail))
+        Self::new("FieldValueRequired", field, append_detail_to_message("Required value", detail))
     }
 
     pub fn invalid(field: impl Into<String>, value: impl Display, detail: impl Display) -> Self {
@@ -42,7 +42,11 @@ impl StatusCause {
     }
 
     /// Creates a `FieldValueInvalid` cause that shows the invalid string `text` in quotes.
-    pub(super) fn invalid_text(field: impl Into<String>, text: &str, detail: impl Display) -> Self {
+    pub(super) fn invalid_string_value(
+        field: impl Into<String>,
+        text: &str,
+        detail: impl Display,
+    ) -> Self {
         Self::invalid(field, format_args!("{text:?}"), detail)
     }
 
@@ -55,7 +59,7 @@ impl StatusCause {
 
     /// Creates a cause for a field that must not be set or changed.
     pub fn forbidden(field: impl Into<String>, detail: impl Display) -> Self {
-        Self::new("FieldValueForbidden", field, with_detail("Forbidden", detail))
+        Self::new("FieldValueForbidden", field, append_detail_to_message("Forbidden", detail))
     }
 
     pub fn duplicate(field: impl Into<String>, value: impl Display) -> Self {
@@ -68,7 +72,7 @@ impl StatusCause {
 }
 
 /// Joins error messages like apimachinery's `Aggregate`: a single message is unchanged, and several become `[a, b]`.
-pub(super) fn aggregate(messages: &[String]) -> String {
+pub(super) fn join_error_messages(messages: &[String]) -> String {
     if let [one] = messages { one.clone() } else { format!("[{}]", messages.join(", ")) }
 }
 
@@ -77,7 +81,7 @@ fn causes_to_json(causes: &[StatusCause]) -> Vec<Value> {
     causes.iter().map(list).collect()
 }
 
-fn with_detail(what: &str, detail: impl Display) -> String {
+fn append_detail_to_message(what: &str, detail: impl Display) -> String {
     let detail = detail.to_string();
     if detail.is_empty() { what.to_owned() } else { format!("{what}: {detail}") }
 }
@@ -90,7 +94,7 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn unknown_path() -> Self {
+    pub fn unknown_api_path() -> Self {
         Self::new(404, "NotFound", "the server could not find the requested resource")
             .with_details(json!({}))
     }
@@ -128,7 +132,7 @@ impl ApiError {
                 texts.push(text);
             }
         }
-        let (kind, all) = (resource.qualified_kind(), aggregate(&texts));
+        let (kind, all) = (resource.qualified_kind(), join_error_messages(&texts));
         let mut details = json!({"kind": resource.kind, "causes": causes_to_json(causes)});
         if !name.is_empty() {
             details["name"] = name.into();
@@ -175,7 +179,8 @@ impl ApiError {
     pub fn invalid_options(kind: &str, causes: &[StatusCause]) -> Self {
         let texts: Vec<String> =
             causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect();
-        let message = format!("{kind}.meta.k8s.io \"\" is invalid: {}", aggregate(&texts));
+        let message =
+            format!("{kind}.meta.k8s.io \"\" is invalid: {}", join_error_messages(&texts));
         let details =
             json!({"group": "meta.k8s.io", "kind": kind, "causes": causes_to_json(causes)});
         Self::new(422, "Invalid", message).with_details(details)
@@ -184,7 +189,7 @@ impl ApiError {
     /// Creates a 422 error for a patch that produces an invalid object. `shown` is the text to quote in the error.
     #[must_use]
     pub fn invalid_patch(shown: &str, why: &str) -> Self {
-        let cause = StatusCause::invalid_text("patch", shown, why);
+        let cause = StatusCause::invalid_string_value("patch", shown, why);
         let message = format!(" \"\" is invalid: patch: {}", cause.message);
         Self::new(422, "Invalid", message).with_details(json!({"causes": causes_to_json(&[cause])}))
     }
@@ -226,12 +231,12 @@ impl ApiError {
     }
 
     /// Creates the plain-text 404 error for a path without a handler.
-    pub(super) fn page_not_found() -> Self {
+    pub(super) fn plain_text_not_found() -> Self {
         Self::new(404, "", "404 page not found")
     }
 
     /// Whether this is the plain-text 404 error, which is sent without a `Status` object.
-    pub(super) fn is_page_not_found(&self) -> bool {
+    pub(super) fn is_plain_text_not_found(&self) -> bool {
         self.code == 404 && self.reason.is_empty()
     }
 

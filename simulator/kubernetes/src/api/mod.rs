@@ -28,7 +28,7 @@ pub use crate::compat::api::*;
 pub(crate) use admission::namespace_usage;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
-    outage::Outage,
+    outage::WriteOutage,
 };
 pub(crate) use error::ApiResult;
 pub use error::{ApiError, StatusCause};
@@ -38,14 +38,14 @@ pub use server::{ApiServer, LogRequest, LogSource};
 pub use storage::{
     changes::ObjectChange,
     delete::{DeleteOptions, Propagation},
-    store::ChurnCount,
+    store::CreateDeleteCounts,
 };
 pub use verbs::{
     rest::ApiResponse,
     watch::{Watch, WatchOutput},
 };
 pub use wire::{
-    protobuf::json_of_protobuf,
+    protobuf::protobuf_to_json,
     response::{Reply, Request},
     serve::serve,
 };

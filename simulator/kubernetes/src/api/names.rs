@@ -5,30 +5,30 @@
 use rand::{Rng, rngs::SmallRng};
 
 const INVALID_SUBDOMAIN_MESSAGE: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";
-const INVALID_LABEL_MESSAGE: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
-const INVALID_LABEL_1035_MESSAGE: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
+const INVALID_DNS_LABEL_MESSAGE: &str = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
+const INVALID_DNS_1035_LABEL_MESSAGE: &str = "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')";
 
 /// The characters of `generateName` suffixes. There are no vowels, so a suffix cannot spell a word.
-const SUFFIX_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
+const GENERATED_NAME_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
 const MAX_NAME_PREFIX_LENGTH: usize = 63 - 5;
 
 pub(super) fn check_dns_subdomain(name: &str) -> Option<String> {
     if name.len() > 253 {
         return Some("must be no more than 253 characters".to_owned());
     }
-    (!name.split('.').all(is_label)).then(|| INVALID_SUBDOMAIN_MESSAGE.to_owned())
+    (!name.split('.').all(is_dns_label_syntax)).then(|| INVALID_SUBDOMAIN_MESSAGE.to_owned())
 }
 
 pub(super) fn check_dns_label(name: &str) -> Option<String> {
     if name.len() > 63 {
         return Some("must be no more than 63 characters".to_owned());
     }
-    if is_label(name) {
+    if is_dns_label_syntax(name) {
         return None;
     }
     // A name that is valid except for its dots gets a more specific error.
     let dots_only = check_dns_subdomain(name).is_none();
-    Some(if dots_only { "must not contain dots" } else { INVALID_LABEL_MESSAGE }.to_owned())
+    Some(if dots_only { "must not contain dots" } else { INVALID_DNS_LABEL_MESSAGE }.to_owned())
 }
 
 /// Returns the validation error if `name` is not a DNS-1035 label, which must start with a letter.
@@ -37,24 +37,24 @@ pub(super) fn check_dns_1035_label(name: &str) -> Option<String> {
         return Some("must be no more than 63 characters".to_owned());
     }
     let starts = name.starts_with(|c: char| c.is_ascii_lowercase());
-    (!starts || !is_label(name)).then(|| INVALID_LABEL_1035_MESSAGE.to_owned())
+    (!starts || !is_dns_label_syntax(name)).then(|| INVALID_DNS_1035_LABEL_MESSAGE.to_owned())
 }
 
 /// Returns the validation error if `name` is not a valid URL path segment. Used for roles and role bindings.
-pub(super) fn check_path_segment(name: &str) -> Option<String> {
+pub(super) fn check_name_is_path_segment(name: &str) -> Option<String> {
     if name == "." || name == ".." {
         return Some(format!("may not be '{name}'"));
     }
     ['/', '%'].into_iter().find(|c| name.contains(*c)).map(|c| format!("may not contain '{c}'"))
 }
 
-fn is_label(text: &str) -> bool {
+fn is_dns_label_syntax(text: &str) -> bool {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     !text.is_empty() && text.bytes().all(inner) && !text.starts_with('-') && !text.ends_with('-')
 }
 
 /// Returns a sort key for API versions. Stable ranks above beta, beta above alpha, and newer above older.
-pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
+pub(super) fn api_version_sort_key(version: &str) -> (u8, u64, u64) {
     let rest = version.strip_prefix('v').unwrap_or_default();
     let number = |text: &str| text.parse().unwrap_or(0);
     if let Some((major, minor)) = rest.split_once("beta") {
@@ -70,7 +70,9 @@ pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
 pub(super) fn generate_name(base: &str, rng: &mut SmallRng) -> String {
     let mut name: String = base.chars().take(MAX_NAME_PREFIX_LENGTH).collect();
     for _ in 0..5 {
-        name.push(char::from(SUFFIX_ALPHABET[rng.random_range(0..SUFFIX_ALPHABET.len())]));
+        name.push(char::from(
+            GENERATED_NAME_ALPHABET[rng.random_range(0..GENERATED_NAME_ALPHABET.len())],
+        ));
     }
     name
 }
@@ -120,7 +122,7 @@ mod tests {
     #[test]
     fn stable_versions_come_before_beta_and_alpha() {
         let mut versions = ["v1alpha1", "v2", "v1beta1", "v1", "v1beta2"];
-        versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
+        versions.sort_by_key(|version| std::cmp::Reverse(api_version_sort_key(version)));
         assert_eq!(versions, ["v2", "v1", "v1beta2", "v1beta1", "v1alpha1"]);
     }
 }

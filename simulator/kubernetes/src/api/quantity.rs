@@ -28,7 +28,7 @@ pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
 /// Rewrites a quantity in Kubernetes' canonical form, such as `1536Mi` for `1.5Gi`: a whole number with the largest
 /// possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where possible. Rounds up to a
 /// multiple of `finest` billionths. Returns `None` if `text` is not a quantity.
-pub(super) fn canonicalize(text: &str, finest: i128) -> Option<String> {
+pub(super) fn canonicalize_quantity(text: &str, finest: i128) -> Option<String> {
     let exact = parse_nanos(text)?;
     let amount = (exact + (finest - 1) * exact.signum()) / finest * finest;
     let suffix = unit_suffix(text);
@@ -43,11 +43,11 @@ fn unit_suffix(text: &str) -> &str {
 fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
     if binary && amount % NANOS_PER_UNIT == 0 && (amount / NANOS_PER_UNIT).abs() >= 1024 {
         let (number, power) =
-            divide_out_factor(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
+            divide_while_exact(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
         let suffix = power.checked_sub(1).map_or("", |power| BINARY_SUFFIXES[power]);
         return format!("{number}{suffix}");
     }
-    let (number, power) = divide_out_factor(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
+    let (number, power) = divide_while_exact(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
     match DECIMAL_SUFFIXES[power] {
         ("", _) => number.to_string(),
         (_, exponent) if with_exponent => format!("{number}e{exponent}"),
@@ -58,12 +58,12 @@ fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
 /// A parsed Kubernetes resource quantity that supports addition and subtraction. A sum is formatted with binary (`Mi`)
 /// or decimal (`M`) suffixes, like its first non-zero operand.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Amount {
+pub(crate) struct ParsedQuantity {
     nanos: i128,
     binary: bool,
 }
 
-impl Amount {
+impl ParsedQuantity {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let binary = BINARY_SUFFIXES.contains(&unit_suffix(text));
         Some(Self { nanos: parse_nanos(text)?, binary })
@@ -85,27 +85,27 @@ impl Amount {
     }
 }
 
-impl PartialEq for Amount {
+impl PartialEq for ParsedQuantity {
     fn eq(&self, other: &Self) -> bool {
         self.nanos == other.nanos
     }
 }
 
-impl Eq for Amount {}
+impl Eq for ParsedQuantity {}
 
-impl PartialOrd for Amount {
+impl PartialOrd for ParsedQuantity {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Amount {
+impl Ord for ParsedQuantity {
     fn cmp(&self, other: &Self) -> Ordering {
         self.nanos.cmp(&other.nanos)
     }
 }
 
-impl fmt::Display for Amount {
+impl fmt::Display for ParsedQuantity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&format_quantity(self.nanos, self.binary, false))
     }
@@ -130,7 +130,7 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
 
 /// Divides `number` by `factor` while there is no remainder, at most `most` times. Returns the quotient and the
 /// division count. For 0, the count is 3, so that callers pick "no suffix" from `DECIMAL_SUFFIXES`.
-fn divide_out_factor(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
+fn divide_while_exact(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);
     }
@@ -176,10 +176,10 @@ mod tests {
             ("+5", "5"),
             ("-1024Ki", "-1Mi"),
         ] {
-            assert_eq!(canonicalize(written, 1).as_deref(), Some(kept), "{written}");
-            assert_eq!(canonicalize(kept, 1).as_deref(), Some(kept), "{kept}");
+            assert_eq!(canonicalize_quantity(written, 1).as_deref(), Some(kept), "{written}");
+            assert_eq!(canonicalize_quantity(kept, 1).as_deref(), Some(kept), "{kept}");
         }
-        assert_eq!(canonicalize("1.5u", NANOS_PER_MILLI).as_deref(), Some("1m"));
+        assert_eq!(canonicalize_quantity("1.5u", NANOS_PER_MILLI).as_deref(), Some("1m"));
     }
 
     #[test]
@@ -195,8 +195,8 @@ mod tests {
 
     #[test]
     fn amounts_add_and_subtract() {
-        let amount = |text| Amount::parse(text).unwrap();
-        let sum = Amount::default().plus(amount("1Gi")).plus(amount("512Mi"));
+        let amount = |text| ParsedQuantity::parse(text).unwrap();
+        let sum = ParsedQuantity::default().plus(amount("1Gi")).plus(amount("512Mi"));
         assert_eq!(sum.to_string(), "1536Mi");
         assert_eq!(sum.minus(amount("512Mi")).to_string(), "1Gi");
         assert_eq!(sum.minus(sum).to_string(), "0");

@@ -23,17 +23,19 @@ pub(super) struct Registry {
 }
 
 fn built_ins() -> &'static [Arc<Resource>] {
-    static SHARED: OnceLock<Vec<Arc<Resource>>> = OnceLock::new();
-    SHARED.get_or_init(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect())
+    static BUILT_IN_RESOURCES: OnceLock<Vec<Arc<Resource>>> = OnceLock::new();
+    BUILT_IN_RESOURCES
+        .get_or_init(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect())
 }
 
 impl Registry {
     pub(super) fn find(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Resource>> {
-        self.all().find(|r| r.plural == plural && r.group == group && r.version == version)
+        self.all_served_resources()
+            .find(|r| r.plural == plural && r.group == group && r.version == version)
     }
 
     /// Every resource in every version: built-in ones first, then custom ones by name.
-    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Resource>> {
+    pub(super) fn all_served_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().flat_map(|kind| &kind.versions);
         built_ins().iter().chain(custom.map(|version| &version.resource))
     }
@@ -55,7 +57,7 @@ impl Registry {
 
     /// Returns the CRD version that defines `r`, or `None` for a built-in resource.
     pub(super) fn custom_version(&self, r: &Resource) -> Option<&CustomVersion> {
-        self.custom.get(r.id.as_ref())?.version(r)
+        self.custom.get(r.id.as_ref())?.served_version_for(r)
     }
 
     pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomKind> {
@@ -75,7 +77,7 @@ impl Registry {
     }
 
     /// Whether the CRD that defines `r` still exists and has not changed since `r` was looked up.
-    pub(super) fn is_current(&self, r: &Arc<Resource>) -> bool {
+    pub(super) fn is_crd_unchanged(&self, r: &Arc<Resource>) -> bool {
         let kind = self.custom.get(r.id.as_ref());
         kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, r)))
     }
@@ -89,7 +91,7 @@ impl Registry {
         }
     }
 
-    pub(super) fn remove(&mut self, name: &str) {
+    pub(super) fn unregister_crd(&mut self, name: &str) {
         self.custom.remove(name);
     }
 }

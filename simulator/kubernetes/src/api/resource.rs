@@ -43,7 +43,7 @@ pub struct Resource {
 }
 
 impl Resource {
-    pub(super) const fn built_in(rules: &'static Kind) -> Self {
+    pub(super) const fn from_built_in_kind(rules: &'static Kind) -> Self {
         let ((group, version), [plural, singular, kind]) = (rules.api, rules.names);
         Self {
             id: Cow::Borrowed(rules.id),

@@ -11,12 +11,12 @@ use tokio::sync::watch;
 
 use super::{
     ApiError, ApiResult, Resource,
-    admission::{add_ons::AdmissionAddOns, outage::Outage},
+    admission::{add_ons::AdmissionAddOns, outage::WriteOutage},
     crds::queue::CrdQueue,
     kinds::system_classes,
     registry::Registry,
     resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},
-    storage::store::{ChurnCount, Store},
+    storage::store::{CreateDeleteCounts, Store},
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct ApiServer {
     pub(super) logs: Option<LogSource>,
     pub(super) crd_queue: CrdQueue,
     pub(super) add_ons: AdmissionAddOns,
-    pub(super) outages: Vec<Outage>,
+    pub(super) outages: Vec<WriteOutage>,
     calls: BTreeMap<(String, String), u64>,
 }
 
@@ -47,13 +47,13 @@ impl ApiServer {
     /// Creates the API server of a new cluster. `seed` determines UIDs and generated names.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self::starting_at(seed, Timestamp::UNIX_EPOCH)
+        Self::new_at_time(seed, Timestamp::UNIX_EPOCH)
     }
 
     /// Creates the API server of a new cluster, and its initial objects with the creation time `now`. `seed` seeds the
     /// random UIDs and generated names.
     #[must_use]
-    pub fn starting_at(seed: u64, now: Timestamp) -> Self {
+    pub fn new_at_time(seed: u64, now: Timestamp) -> Self {
         let mut server = Self {
             store: Store::new(),
             registry: Registry::default(),
@@ -104,7 +104,7 @@ impl ApiServer {
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Events are not
     /// counted.
     #[must_use]
-    pub fn churn_counts(&self) -> &BTreeMap<String, ChurnCount> {
+    pub fn churn_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         self.store.churn_counts()
     }
 
@@ -115,7 +115,7 @@ impl ApiServer {
     }
 
     /// Returns an object in its storage version, or a `NotFound` error.
-    pub(super) fn stored(
+    pub(super) fn get_in_storage_version(
         &self,
         r: &Resource,
         namespace: &str,
@@ -141,7 +141,7 @@ impl ApiServer {
     #[must_use]
     pub fn resource_of_kind(&self, api_version: &str, kind: &str) -> Option<Arc<Resource>> {
         let known = |r: &&Arc<Resource>| r.kind == kind && r.api_version() == api_version;
-        self.registry.all().find(known).cloned()
+        self.registry.all_served_resources().find(known).cloned()
     }
 
     /// Returns the store's current revision, which is the `resourceVersion` of the latest change.
@@ -157,7 +157,7 @@ impl ApiServer {
 
     /// Returns the request counts, keyed by user agent and `verb resource`.
     #[must_use]
-    pub fn calls(&self) -> &BTreeMap<(String, String), u64> {
+    pub fn request_counts(&self) -> &BTreeMap<(String, String), u64> {
         &self.calls
     }
 

@@ -19,7 +19,7 @@ use crate::{
 pub type SharedRuntime = Arc<Mutex<dyn ContainerRuntime>>;
 
 /// The signals that wake or pause the control plane task, in addition to timers and API changes.
-pub struct DriverSignals {
+pub struct ControlPlaneTaskSignals {
     /// Notified by the container runtime when it has new events.
     pub wake: Arc<Notify>,
     /// True while controllers and kubelets are paused.
@@ -31,11 +31,11 @@ pub async fn run_control_plane(
     api: Arc<Mutex<ApiServer>>,
     plane: Arc<Mutex<ControlPlane>>,
     runtime: SharedRuntime,
-    signals: DriverSignals,
+    signals: ControlPlaneTaskSignals,
     clock: Clock,
     trace: Trace,
 ) {
-    let DriverSignals { wake, mut standstill } = signals;
+    let ControlPlaneTaskSignals { wake, mut standstill } = signals;
     let mut changed = api.lock().subscribe_revisions();
     loop {
         // If the sender is dropped, the pause ends.
@@ -44,7 +44,7 @@ pub async fn run_control_plane(
             let (mut api, mut plane) = (api.lock(), plane.lock());
             let mut runtime = runtime.lock();
             let next = plane.step(&mut api, &mut *runtime, clock.now());
-            for note in plane.take_notes() {
+            for note in plane.take_trace_entries() {
                 trace.record(note.who, note.what);
             }
             // The step has already processed the control plane's own writes.
@@ -72,10 +72,13 @@ pub async fn run_control_plane(
 
 /// Returns the callback through which the API server reads container logs.
 #[must_use]
-pub fn log_source(plane: Arc<Mutex<ControlPlane>>, runtime: SharedRuntime) -> LogSource {
+pub fn container_log_callback(
+    plane: Arc<Mutex<ControlPlane>>,
+    runtime: SharedRuntime,
+) -> LogSource {
     Box::new(move |request: &LogRequest| {
         let runs =
-            plane.lock().container_runs(&request.namespace, &request.pod, &request.container);
+            plane.lock().container_instances(&request.namespace, &request.pod, &request.container);
         let run = if request.previous { runs.previous } else { runs.latest };
         let Some(run) = run else {
             let what = if request.previous { "previous terminated container" } else { "container" };

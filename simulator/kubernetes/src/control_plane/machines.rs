@@ -35,7 +35,7 @@ impl ControlPlane {
             return;
         }
         self.kubelets.remove_node(api, runtime, &mut self.notes, now, node);
-        *self.silent.lock() = self.kubelets.missing_heartbeats();
+        *self.silent.lock() = self.kubelets.last_heartbeats_of_down_nodes();
         for volume in api.list(&PERSISTENT_VOLUMES, None) {
             if topology::is_local_to_node(&volume, node) {
                 runtime.delete_volume(volume.name());

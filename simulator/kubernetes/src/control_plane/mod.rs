@@ -25,32 +25,34 @@ use super::{
     api::{ApiServer, ObjectChange},
     controllers::{
         accounts::ServiceAccountController,
-        cert_manager::{CertManager, SignFn},
+        cert_manager::{CertManager, SignCertificateFn},
         disruption::DisruptionController,
         endpoints::EndpointsController,
-        events::{EventRecorder, EventStyle},
+        events::{EventFieldStyle, EventRecorder},
         garbage::GarbageCollector,
         namespaces::NamespaceController,
         node_lifecycle::NodeLifecycleController,
-        object::Key,
+        object::ObjectKey,
         queue::{Controller, WorkQueue},
         quotas::ResourceQuotaController,
         scheduler::Scheduler,
-        statefulset::StatefulSets,
-        timings::{Delay, DelaySampler, Timings},
+        statefulset::StatefulSetController,
+        timings::{DelayRange, DelaySampler, Timings},
         unmodelled::UnmodelledKindWarner,
-        volumes::{VolumeBinder, VolumeProtection},
+        volumes::{VolumeBinder, VolumeProtectionController},
     },
-    dns::Zone,
+    dns::DnsZone,
     firewall::Firewall,
-    kubelet::{ContainerRuns, Kubelets, Power},
+    kubelet::{ContainerRuns, Kubelets, NodePowerState},
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime},
 };
 pub use crate::compat::control_plane::*;
 use crate::controllers::client::{ControllerClient, TraceEntry};
-pub use driver::{DriverSignals, SharedRuntime, log_source, run_control_plane};
-pub use topology::{ClusterTopology, VolumeTopology, node_affinity};
+pub use driver::{
+    ControlPlaneTaskSignals, SharedRuntime, container_log_callback, run_control_plane,
+};
+pub use topology::{ClusterTopology, VolumeTopology, volume_node_affinity};
 
 /// The maximum number of rounds in one `step`; a round runs every controller and kubelet once. Exceeding the limit
 /// causes a panic, because it means that controllers keep undoing each other's work.
@@ -58,7 +60,7 @@ const MAX_ROUNDS_PER_STEP: usize = 1_000;
 
 /// The configuration of a simulated Kubernetes cluster.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct ControlPlaneOptions {
     /// Seeds the random delays, which determine the order of nearly simultaneous actions.
     pub seed: u64,
     /// Number of nodes; they are called `node-1`, `node-2`, ...
@@ -70,10 +72,10 @@ pub struct Options {
     /// The taints and clock skew of the worker nodes.
     pub workers: WorkerOptions,
     /// The function that the simulated cert-manager calls to sign a certificate.
-    pub sign: SignFn,
+    pub sign: SignCertificateFn,
 }
 
-impl Default for Options {
+impl Default for ControlPlaneOptions {
     fn default() -> Self {
         Self {
             seed: 0,
@@ -91,19 +93,19 @@ struct ControlLoop {
     queue: WorkQueue,
     recorder: EventRecorder,
     manager: &'static str,
-    delay: Delay,
+    delay: DelayRange,
 }
 
 /// All controllers and kubelets of a cluster.
 pub struct ControlPlane {
-    options: Options,
+    options: ControlPlaneOptions,
     draw: DelaySampler,
     /// The last revision delivered to controllers and kubelets. `None` before the first step.
     seen: Option<u64>,
     loops: Vec<ControlLoop>,
     kubelets: Kubelets,
     silent: Arc<Mutex<BTreeMap<String, Timestamp>>>,
-    zone: Arc<Mutex<Zone>>,
+    zone: Arc<Mutex<DnsZone>>,
     proxy: Arc<Mutex<Proxy>>,
     firewall: Arc<Mutex<Firewall>>,
     binder_deletes: Arc<Mutex<Vec<String>>>,
@@ -115,7 +117,7 @@ pub struct ControlPlane {
 impl ControlPlane {
     /// Creates a control plane. Its Nodes are created during the first `step`.
     #[must_use]
-    pub fn new(options: Options) -> Self {
+    pub fn new(options: ControlPlaneOptions) -> Self {
         let silent = Arc::default();
         let deletes = Arc::default();
         let timings = &options.timings;
@@ -126,7 +128,7 @@ impl ControlPlane {
             loops,
             kubelets: Kubelets::new(timings.clone(), options.seed.wrapping_add(1)),
             silent,
-            zone: Arc::new(Mutex::new(Zone::new(timings))),
+            zone: Arc::new(Mutex::new(DnsZone::new(timings))),
             proxy: Arc::default(),
             firewall: Arc::default(),
             binder_deletes: deletes,
@@ -174,13 +176,13 @@ impl ControlPlane {
     }
 
     /// Removes and returns the trace entries recorded since the last call, in order.
-    pub fn take_notes(&mut self) -> Vec<TraceEntry> {
+    pub fn take_trace_entries(&mut self) -> Vec<TraceEntry> {
         std::mem::take(&mut self.notes)
     }
 
     /// Returns the cluster's DNS zone, which is shared with the DNS resolver.
     #[must_use]
-    pub fn zone(&self) -> Arc<Mutex<Zone>> {
+    pub fn dns_zone(&self) -> Arc<Mutex<DnsZone>> {
         Arc::clone(&self.zone)
     }
 
@@ -198,7 +200,12 @@ impl ControlPlane {
 
     /// Returns the latest and previous instance of a pod's container, for reading logs.
     #[must_use]
-    pub fn container_runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
+    pub fn container_instances(
+        &self,
+        namespace: &str,
+        pod: &str,
+        container: &str,
+    ) -> ContainerRuns {
         self.kubelets.container_runs(namespace, pod, container)
     }
 
@@ -208,18 +215,18 @@ impl ControlPlane {
     }
 
     /// Turns a node on or off, or injects a kubelet fault: the kubelet is down, or stops refreshing mounted files.
-    pub fn set_power(
+    pub fn set_node_power_state(
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
         now: Timestamp,
         node: &str,
-        power: Power,
+        power: NodePowerState,
     ) {
         self.notes.push(TraceEntry { who: node.to_owned(), what: format!("power {power:?}") });
         self.kubelets.set_power(api, runtime, &mut self.notes, now, node, power);
-        *self.silent.lock() = self.kubelets.missing_heartbeats();
-        let node = Key::new("", node);
+        *self.silent.lock() = self.kubelets.last_heartbeats_of_down_nodes();
+        let node = ObjectKey::new("", node);
         for entry in &mut self.loops {
             if entry.controller.name() == "node-controller" {
                 entry.queue.add(node.clone(), now);
@@ -244,7 +251,7 @@ impl ControlPlane {
         }
         for change in api.changes_since(self.seen.unwrap_or(0)) {
             self.kubelets.observe_change(&change, now);
-            self.firewall.lock().observe(&change);
+            self.firewall.lock().apply_object_change(&change);
             self.enqueue_affected(&change, api, now);
             self.update_dns_and_proxy(&change, now);
         }
@@ -254,7 +261,7 @@ impl ControlPlane {
     fn enqueue_affected(&mut self, change: &ObjectChange, api: &ApiServer, now: Timestamp) {
         for entry in &mut self.loops {
             for key in entry.controller.affected(change, api) {
-                let at = now + self.draw.delay(entry.delay);
+                let at = now + self.draw.sample_delay(entry.delay);
                 entry.queue.add(key, at);
             }
         }
@@ -262,21 +269,21 @@ impl ControlPlane {
 
     /// Passes a change to the DNS zone and the proxy, each with its own propagation delay.
     fn update_dns_and_proxy(&mut self, change: &ObjectChange, now: Timestamp) {
-        if !Zone::is_affected_by(change) {
+        if !DnsZone::is_affected_by(change) {
             return;
         }
         let timings = &self.options.timings;
-        let dns = now + self.draw.delay(timings.dns);
-        self.zone.lock().observe(change, now, dns);
-        let proxy = now + self.draw.delay(timings.proxy);
-        self.proxy.lock().observe(change, now, proxy);
+        let dns = now + self.draw.sample_delay(timings.dns);
+        self.zone.lock().queue_change(change, now, dns);
+        let proxy = now + self.draw.sample_delay(timings.proxy);
+        self.proxy.lock().queue_change(change, now, proxy);
     }
 
     fn run_controllers(&mut self, api: &mut ApiServer, now: Timestamp) -> bool {
         let mut busy = false;
         for entry in &mut self.loops {
             // Keys that this round queues for `now` are handled in the next round.
-            let due: Vec<Key> = std::iter::from_fn(|| entry.queue.pop(now)).collect();
+            let due: Vec<ObjectKey> = std::iter::from_fn(|| entry.queue.pop(now)).collect();
             for key in due {
                 busy = true;
                 let name = entry.controller.name();
@@ -296,19 +303,24 @@ impl ControlPlane {
 
 /// Picks the pod address that kube-proxy would send a new connection to, for the Service at `ip` and `port`.
 #[must_use]
-pub fn backend(proxy: &Mutex<Proxy>, ip: IpAddr, port: u16, now: Timestamp) -> Option<SocketAddr> {
+pub fn service_backend(
+    proxy: &Mutex<Proxy>,
+    ip: IpAddr,
+    port: u16,
+    now: Timestamp,
+) -> Option<SocketAddr> {
     proxy.lock().pick_endpoint(ip, port, now)
 }
 
 fn build_control_loops(
-    options: &Options,
+    options: &ControlPlaneOptions,
     silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>,
     deletes: &Arc<Mutex<Vec<String>>>,
 ) -> Vec<ControlLoop> {
     let manager = "kube-controller-manager";
     let timings = &options.timings;
-    let entry = |controller: Box<dyn Controller>, delay: Delay| ControlLoop {
-        recorder: EventRecorder::new(controller.name(), "", EventStyle::Counted),
+    let entry = |controller: Box<dyn Controller>, delay: DelayRange| ControlLoop {
+        recorder: EventRecorder::new(controller.name(), "", EventFieldStyle::Counted),
         controller,
         queue: WorkQueue::default(),
         manager,
@@ -316,9 +328,9 @@ fn build_control_loops(
     };
     let mut loops = vec![
         entry(Box::new(ServiceAccountController), timings.controller),
-        entry(Box::new(StatefulSets), timings.controller),
+        entry(Box::new(StatefulSetController), timings.controller),
         entry(Box::new(VolumeBinder::new(timings, deletes)), timings.controller),
-        entry(Box::new(VolumeProtection), timings.controller),
+        entry(Box::new(VolumeProtectionController), timings.controller),
         entry(Box::new(EndpointsController), timings.endpoints),
         entry(Box::new(DisruptionController), timings.controller),
         entry(Box::new(NodeLifecycleController::new(timings, silent)), timings.controller),
@@ -334,7 +346,7 @@ fn build_control_loops(
         recorder: EventRecorder::new(
             "default-scheduler",
             "default-scheduler-simulated",
-            EventStyle::Series,
+            EventFieldStyle::Series,
         ),
         manager: "kube-scheduler",
         delay: timings.scheduler,

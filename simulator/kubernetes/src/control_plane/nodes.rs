@@ -19,7 +19,7 @@ use crate::{
 /// The zones that nodes are spread over in a cluster with zonal volumes.
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
 
-const CONTROL_PLANE_ROLE: &str = "node-role.kubernetes.io/control-plane";
+const CONTROL_PLANE_ROLE_LABEL: &str = "node-role.kubernetes.io/control-plane";
 
 /// Settings of all worker nodes, including those that join later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,8 +34,8 @@ impl WorkerOptions {
     /// Returns the clock offset of a machine. `index` is the number of machines that joined before it. Successive
     /// machines get 1, -1, 0, 0.5 and -0.5 times `clock_skew`, and then the pattern repeats.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
-        const HALF_SKEW_MULTIPLIERS: [i32; 5] = [2, -2, 0, 1, -1];
-        self.clock_skew * HALF_SKEW_MULTIPLIERS[index % HALF_SKEW_MULTIPLIERS.len()] / 2
+        const CLOCK_OFFSETS_IN_HALF_SKEWS: [i32; 5] = [2, -2, 0, 1, -1];
+        self.clock_skew * CLOCK_OFFSETS_IN_HALF_SKEWS[index % CLOCK_OFFSETS_IN_HALF_SKEWS.len()] / 2
     }
 }
 
@@ -135,8 +135,8 @@ fn node_object(machine: &Machine, workers: WorkerOptions) -> Value {
         node["metadata"]["labels"][ZONE_LABEL] = json!(zone);
     }
     if machine.control_plane {
-        node["metadata"]["labels"][CONTROL_PLANE_ROLE] = json!("");
-        node["spec"]["taints"] = json!([{"key": CONTROL_PLANE_ROLE, "effect": "NoSchedule"}]);
+        node["metadata"]["labels"][CONTROL_PLANE_ROLE_LABEL] = json!("");
+        node["spec"]["taints"] = json!([{"key": CONTROL_PLANE_ROLE_LABEL, "effect": "NoSchedule"}]);
     } else if workers.tainted {
         node["spec"]["taints"] =
             json!([{"key": "dedicated", "value": "etcd", "effect": "NoSchedule"}]);

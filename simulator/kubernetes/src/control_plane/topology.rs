@@ -49,7 +49,7 @@ impl VolumeTopology {
 /// Returns the `spec.nodeAffinity` of a volume that `provisioner` creates for `node`, or `None` if every node can
 /// attach it.
 #[must_use]
-pub fn node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
+pub fn volume_node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
     let found = VolumeTopology::PROVISIONERS.iter().find(|(_, name, _)| *name == provisioner);
     let (.., key) = found.filter(|(.., key)| !key.is_empty())?;
     let domain = node.label(key)?;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta},
+    object::{Meta, ObjectKey},
     queue::{Controller, Requeue},
 };
 use crate::api::{
@@ -27,23 +27,23 @@ impl Controller for ServiceAccountController {
         "service-account-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         let lost = |resource: &Resource, name: &str| {
             change.deleted && change.is_for_resource(resource) && object.name() == name
         };
         if change.is_for_resource(&NAMESPACES) && !change.deleted {
-            vec![Key::from_object(object)]
+            vec![ObjectKey::from_object(object)]
         } else if lost(&SERVICE_ACCOUNTS, DEFAULT_SERVICE_ACCOUNT)
             || lost(&CONFIG_MAPS, ROOT_CA_CONFIG_MAP)
         {
-            vec![Key::new("", object.namespace())]
+            vec![ObjectKey::new("", object.namespace())]
         } else {
             Vec::new()
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let namespace = &key.name;
         if cluster.get(&NAMESPACES, "", namespace).is_some_and(|found| !found.is_terminating()) {
             let account =
@@ -66,7 +66,7 @@ fn create_if_missing(
     resource: &Resource,
     object: Value,
 ) -> ApiResult {
-    let key = Key::from_object(&object);
+    let key = ObjectKey::from_object(&object);
     if cluster.get(resource, &key.namespace, &key.name).is_none() {
         cluster.create(resource, object)?;
     }

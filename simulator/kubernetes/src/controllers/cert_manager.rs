@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, timestamp_to_json},
+    object::{Meta, ObjectKey, timestamp_to_json},
     queue::{Controller, Requeue},
 };
 use crate::api::{
@@ -17,11 +17,11 @@ use crate::api::{
 };
 pub use crate::compat::controllers_cert_manager::*;
 
-const API_VERSION: &str = "cert-manager.io/v1";
+const CERT_MANAGER_API_VERSION: &str = "cert-manager.io/v1";
 
 /// Returns minimal CRDs for cert-manager's `Certificate` and `Issuer`.
 #[must_use]
-pub fn crds() -> [Value; 2] {
+pub fn cert_manager_crds() -> [Value; 2] {
     [("Certificate", "certificates"), ("Issuer", "issuers")].map(|(kind, plural)| {
         let anything = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
         json!({
@@ -50,35 +50,36 @@ pub struct PemKeyPair {
 }
 
 /// A function that issues a server certificate for the given DNS names and IP addresses, signed by the given CA.
-pub type SignFn = fn(PemKeyPair, &[String], Timestamp) -> Result<PemKeyPair, String>;
+pub type SignCertificateFn = fn(PemKeyPair, &[String], Timestamp) -> Result<PemKeyPair, String>;
 
 /// The controller that issues a TLS Secret for each `Certificate`.
 #[derive(Debug)]
-pub struct CertManager(pub SignFn);
+pub struct CertManager(pub SignCertificateFn);
 
 impl Controller for CertManager {
     fn name(&self) -> &'static str {
         "cert-manager"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         if change.deleted {
             return Vec::new();
         }
         match change.resource_id() {
-            "certificates.cert-manager.io" => vec![Key::from_object(&change.object)],
+            "certificates.cert-manager.io" => vec![ObjectKey::from_object(&change.object)],
             "issuers.cert-manager.io" => {
-                let certificates = api.resource_of_kind(API_VERSION, "Certificate");
+                let certificates = api.resource_of_kind(CERT_MANAGER_API_VERSION, "Certificate");
                 let namespace = Some(change.object.namespace());
                 let all = certificates.map(|kind| api.list(&kind, namespace));
-                all.unwrap_or_default().iter().map(|it| Key::from_object(it)).collect()
+                all.unwrap_or_default().iter().map(|it| ObjectKey::from_object(it)).collect()
             }
             _ => Vec::new(),
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
-        let Some(kind) = cluster.api().resource_of_kind(API_VERSION, "Certificate") else {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
+        let Some(kind) = cluster.api().resource_of_kind(CERT_MANAGER_API_VERSION, "Certificate")
+        else {
             return Ok(Requeue::No);
         };
         let Some(certificate) = cluster.get(&kind, &key.namespace, &key.name) else {
@@ -104,10 +105,10 @@ impl Controller for CertManager {
 fn issue_certificate(
     cluster: &ControllerClient,
     certificate: &Value,
-    sign: SignFn,
+    sign: SignCertificateFn,
 ) -> Result<(PemKeyPair, String), String> {
     let (namespace, name) = (certificate.namespace(), certificate.text("/spec/issuerRef/name"));
-    let issuers = cluster.api().resource_of_kind(API_VERSION, "Issuer");
+    let issuers = cluster.api().resource_of_kind(CERT_MANAGER_API_VERSION, "Issuer");
     let issuer = issuers.and_then(|kind| cluster.get(&kind, namespace, name));
     let issuer = issuer.ok_or_else(|| {
         format!("Referenced \"Issuer\" not found: issuer.cert-manager.io \"{name}\" not found")

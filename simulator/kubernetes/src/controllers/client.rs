@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{
     events::EventRecorder,
-    object::{Key, Meta, controller_reference},
+    object::{Meta, ObjectKey, controller_reference},
 };
 pub(crate) use crate::api::ApiResult;
 use crate::api::{ApiError, ApiServer, DeleteOptions, Propagation, Resource};
@@ -72,7 +72,7 @@ impl<'a> ControllerClient<'a> {
     }
 
     pub fn create(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
-        let about = format!("create {} {}", resource.singular, Key::from_object(&object));
+        let about = format!("create {} {}", resource.singular, ObjectKey::from_object(&object));
         let api = self.api.check_outage(self.manager);
         let result = api.and_then(|api| api.create(self.now, self.manager, resource, object));
         self.trace_result(&about, result)
@@ -95,7 +95,7 @@ impl<'a> ControllerClient<'a> {
         object: Value,
     ) -> ApiResult<Arc<Value>> {
         let part = if subresource.is_empty() { "" } else { "/" };
-        let key = Key::from_object(&object);
+        let key = ObjectKey::from_object(&object);
         let about = format!("update {}{part}{subresource} {key}", resource.singular);
         let api = self.api.check_outage(self.manager);
         let result =
@@ -110,7 +110,7 @@ impl<'a> ControllerClient<'a> {
             uid: Some(object.uid().to_owned()),
             ..DeleteOptions::default()
         };
-        self.delete_with(resource, object.namespace(), object.name(), &options)
+        self.delete_with_options(resource, object.namespace(), object.name(), &options)
     }
 
     /// Deletes an object by name, without preconditions.
@@ -120,17 +120,17 @@ impl<'a> ControllerClient<'a> {
         namespace: &str,
         name: &str,
     ) -> ApiResult<Arc<Value>> {
-        self.delete_with(resource, namespace, name, &DeleteOptions::default())
+        self.delete_with_options(resource, namespace, name, &DeleteOptions::default())
     }
 
-    pub fn delete_with(
+    pub fn delete_with_options(
         &mut self,
         resource: &Resource,
         namespace: &str,
         name: &str,
         options: &DeleteOptions,
     ) -> ApiResult<Arc<Value>> {
-        let about = format!("delete {} {}", resource.singular, Key::new(namespace, name));
+        let about = format!("delete {} {}", resource.singular, ObjectKey::new(namespace, name));
         let api = self.api.check_outage(self.manager);
         let result = api
             .and_then(|api| api.delete(self.now, self.manager, resource, namespace, name, options));
@@ -155,7 +155,7 @@ impl<'a> ControllerClient<'a> {
     }
 
     /// Removes the owner reference with `owner_uid` from an object.
-    pub fn release(
+    pub fn remove_owner_reference(
         &mut self,
         resource: &Resource,
         object: &Value,

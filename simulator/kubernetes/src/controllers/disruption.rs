@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, set_condition, timestamp_from_json},
+    object::{Meta, ObjectKey, set_condition, timestamp_from_json},
     pods,
     queue::{Controller, Requeue},
     selector,
@@ -32,10 +32,10 @@ impl Controller for DisruptionController {
         "disruption-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         if change.is_for_resource(&POD_DISRUPTION_BUDGETS) {
-            return vec![Key::from_object(object)];
+            return vec![ObjectKey::from_object(object)];
         }
         // Like the real controller, this one does not watch StatefulSets: every relevant change also changes their
         // pods.
@@ -44,10 +44,10 @@ impl Controller for DisruptionController {
         }
         let mut budgets = api.list(&POD_DISRUPTION_BUDGETS, Some(object.namespace()));
         budgets.retain(|budget| budget_selects_pod(budget, object));
-        budgets.iter().map(|budget| Key::from_object(budget)).collect()
+        budgets.iter().map(|budget| ObjectKey::from_object(budget)).collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some(budget) = cluster.get(&POD_DISRUPTION_BUDGETS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
@@ -58,7 +58,7 @@ impl Controller for DisruptionController {
         }
         let now = cluster.now();
         let expected = expected_pod_counts(cluster.api(), &budget, &pods);
-        let (disrupted, again) = pending_disruptions(&budget, &pods, now);
+        let (disrupted, again) = unexpired_disrupted_pods(&budget, &pods, now);
         let healthy = pods
             .iter()
             .filter(|pod| pods::is_ready(pod) && !pod.is_terminating())
@@ -133,7 +133,7 @@ fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, S
 
 /// Returns the entries of a PodDisruptionBudget's `disruptedPods` that are still valid, and a requeue for the earliest
 /// expiry among them. An entry is dropped once it expires or its pod is terminating or gone.
-fn pending_disruptions(
+fn unexpired_disrupted_pods(
     budget: &Value,
     pods: &[Arc<Value>],
     now: Timestamp,

@@ -13,13 +13,13 @@ use crate::api::{ApiServer, resource::EVENTS};
 pub use crate::compat::controllers_events::*;
 
 const MAX_EVENT_BURST: f64 = 25.0;
-const TOKEN_REFILL_PER_SECOND: f64 = 1.0 / 300.0;
+const EVENT_TOKENS_PER_SECOND: f64 = 1.0 / 300.0;
 /// An Event that repeats within this period increments the existing Event's count instead of creating a new one.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 /// Which of the two sets of Kubernetes Event fields a component uses to record when and how often an Event occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventStyle {
+pub enum EventFieldStyle {
     /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.
     Counted,
     /// Uses the Event fields `eventTime` and `series`, as the scheduler does.
@@ -30,7 +30,7 @@ pub enum EventStyle {
 pub struct EventRecorder {
     component: String,
     host: String,
-    style: EventStyle,
+    style: EventFieldStyle,
     known: BTreeMap<String, RecordedEvent>,
     budgets: BTreeMap<String, TokenBucket>,
     written: u64,
@@ -52,7 +52,7 @@ struct TokenBucket {
 impl EventRecorder {
     /// Creates a recorder for `component`. `host` is the name of the node that the component runs on, and may be empty.
     #[must_use]
-    pub fn new(component: &str, host: &str, style: EventStyle) -> Self {
+    pub fn new(component: &str, host: &str, style: EventFieldStyle) -> Self {
         Self {
             component: component.to_owned(),
             host: host.to_owned(),
@@ -85,7 +85,7 @@ impl EventRecorder {
         (kind, reason): (&str, &str),
         message: &str,
     ) {
-        if !self.try_take_token(about.uid(), now) {
+        if !self.try_take_rate_limit_token(about.uid(), now) {
             return;
         }
         self.prune_expired(now);
@@ -101,10 +101,10 @@ impl EventRecorder {
         }
     }
 
-    fn try_take_token(&mut self, uid: &str, now: Timestamp) -> bool {
+    fn try_take_rate_limit_token(&mut self, uid: &str, now: Timestamp) -> bool {
         let full = TokenBucket { tokens: MAX_EVENT_BURST, at: now };
         let budget = self.budgets.entry(uid.to_owned()).or_insert(full);
-        let refill = now.duration_since(budget.at).as_secs_f64() * TOKEN_REFILL_PER_SECOND;
+        let refill = now.duration_since(budget.at).as_secs_f64() * EVENT_TOKENS_PER_SECOND;
         budget.tokens = (budget.tokens + refill).min(MAX_EVENT_BURST);
         budget.at = now;
         let has_token = budget.tokens >= 1.0;
@@ -117,7 +117,7 @@ impl EventRecorder {
     fn prune_expired(&mut self, now: Timestamp) {
         self.known.retain(|_, known| now.duration_since(known.last) <= DEDUPLICATION_PERIOD);
         self.budgets.retain(|_, budget| {
-            let refilled = now.duration_since(budget.at).as_secs_f64() * TOKEN_REFILL_PER_SECOND;
+            let refilled = now.duration_since(budget.at).as_secs_f64() * EVENT_TOKENS_PER_SECOND;
             budget.tokens + refilled < MAX_EVENT_BURST
         });
     }
@@ -139,11 +139,11 @@ impl EventRecorder {
         known.last = now;
         let mut event = (*event).clone();
         match self.style {
-            EventStyle::Counted => {
+            EventFieldStyle::Counted => {
                 event["count"] = known.count.into();
                 event["lastTimestamp"] = timestamp_to_json(now);
             }
-            EventStyle::Series => {
+            EventFieldStyle::Series => {
                 let at = format_micro_time(now);
                 event["series"] = json!({"count": known.count, "lastObservedTime": at});
             }
@@ -181,7 +181,7 @@ impl EventRecorder {
             "reportingComponent": self.component, "reportingInstance": self.host,
         });
         match self.style {
-            EventStyle::Counted => {
+            EventFieldStyle::Counted => {
                 event["source"] = json!({"component": self.component});
                 if !self.host.is_empty() {
                     event["source"]["host"] = self.host.clone().into();
@@ -191,7 +191,7 @@ impl EventRecorder {
                 event["lastTimestamp"] = timestamp_to_json(now);
                 event["eventTime"] = Value::Null;
             }
-            EventStyle::Series => {
+            EventFieldStyle::Series => {
                 event["eventTime"] = format_micro_time(now);
                 event["action"] =
                     Value::from(if reason == "Scheduled" { "Binding" } else { "Scheduling" });
@@ -232,7 +232,7 @@ mod tests {
             "spec": {"containers": [{"name": "etcd", "image": "etcd:v3.5.21"}]},
         });
         let pod = (*api.create(at(0), "test", &PODS, pod).unwrap()).clone();
-        (api, pod, EventRecorder::new("kubelet", "node-1", EventStyle::Counted))
+        (api, pod, EventRecorder::new("kubelet", "node-1", EventFieldStyle::Counted))
     }
 
     fn event_counts(api: &ApiServer) -> Vec<(String, u64)> {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, Owner, remove_finalizer},
+    object::{Meta, ObjectKey, Owner, remove_finalizer},
     queue::{Controller, Requeue},
 };
 use crate::api::{ApiError, ApiServer, DeleteOptions, ObjectChange, Propagation, Resource};
@@ -23,7 +23,7 @@ const ORPHAN_FINALIZER: &str = "orphan";
 /// The garbage collector controller. It builds an index from owner UID to dependents out of the changes it observes.
 #[derive(Debug, Default)]
 pub struct GarbageCollector {
-    dependents: BTreeMap<String, BTreeSet<Key>>,
+    dependents: BTreeMap<String, BTreeSet<ObjectKey>>,
 }
 
 impl Controller for GarbageCollector {
@@ -31,16 +31,18 @@ impl Controller for GarbageCollector {
         "garbage-collector"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
-        let this = key_with_resource(change.resource_id(), object);
+        let this = queue_key_with_resource_id(change.resource_id(), object);
         let owners = object.owners();
-        self.update_index(change, &this, &owners);
+        self.update_dependents_index(change, &this, &owners);
         if change.deleted {
-            let mut keys: Vec<Key> =
+            let mut keys: Vec<ObjectKey> =
                 self.dependents.remove(object.uid()).into_iter().flatten().collect();
             // An owner in foreground deletion may have been waiting for this dependent.
-            keys.extend(owners.iter().filter_map(|owner| foreground_owner_key(api, object, owner)));
+            keys.extend(
+                owners.iter().filter_map(|owner| foreground_deleted_owner_key(api, object, owner)),
+            );
             return keys;
         }
         let is_finalizing =
@@ -51,7 +53,7 @@ impl Controller for GarbageCollector {
         Vec::new()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some((resource, object)) = find_by_key(cluster.api(), key) else {
             return Ok(Requeue::No);
         };
@@ -69,7 +71,12 @@ impl Controller for GarbageCollector {
 }
 
 impl GarbageCollector {
-    fn update_index(&mut self, change: &ObjectChange, this: &Key, owners: &[Owner]) {
+    fn update_dependents_index(
+        &mut self,
+        change: &ObjectChange,
+        this: &ObjectKey,
+        owners: &[Owner],
+    ) {
         let before = change.previous.as_ref().map(|previous| previous.owners());
         for owner in before.into_iter().flatten() {
             if let Some(keys) = self.dependents.get_mut(&owner.uid) {
@@ -132,7 +139,7 @@ impl GarbageCollector {
             uid: Some(object.uid().to_owned()),
             ..DeleteOptions::default()
         };
-        match cluster.delete_with(resource, object.namespace(), object.name(), &options) {
+        match cluster.delete_with_options(resource, object.namespace(), object.name(), &options) {
             Err(error) if error.is_not_found() => Ok(()),
             result => result.map(drop),
         }
@@ -171,7 +178,7 @@ impl GarbageCollector {
         object: &Value,
     ) -> ApiResult {
         for (kind, dependent) in self.dependents_of(cluster.api(), object.uid()) {
-            cluster.release(&kind, &dependent, object.uid())?;
+            cluster.remove_owner_reference(&kind, &dependent, object.uid())?;
         }
         update_without_finalizer(cluster, resource, object, ORPHAN_FINALIZER)
     }
@@ -189,11 +196,11 @@ fn update_without_finalizer(
 }
 
 /// Returns a work queue key that also names the object's resource, because this controller handles every kind.
-fn key_with_resource(resource_id: &str, object: &Value) -> Key {
-    Key::new(object.namespace(), &format!("{resource_id} {}", object.name()))
+fn queue_key_with_resource_id(resource_id: &str, object: &Value) -> ObjectKey {
+    ObjectKey::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }
 
-fn find_by_key(api: &ApiServer, key: &Key) -> Option<(Arc<Resource>, Arc<Value>)> {
+fn find_by_key(api: &ApiServer, key: &ObjectKey) -> Option<(Arc<Resource>, Arc<Value>)> {
     let (id, name) = key.name.split_once(' ')?;
     let resource = api.resources().into_iter().find(|resource| resource.id == id)?;
     let object = api.get(&resource, &key.namespace, name)?;
@@ -218,9 +225,13 @@ fn resolve_owner(
     Ok(found.filter(|found| found.uid() == owner.uid))
 }
 
-fn foreground_owner_key(api: &ApiServer, dependent: &Value, owner: &Owner) -> Option<Key> {
+fn foreground_deleted_owner_key(
+    api: &ApiServer,
+    dependent: &Value,
+    owner: &Owner,
+) -> Option<ObjectKey> {
     let found = resolve_owner(api, dependent, owner).ok()??;
     let waits = found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER);
     let resource = api.resource_of_kind(&owner.api_version, &owner.kind)?;
-    waits.then(|| key_with_resource(&resource.id, &found))
+    waits.then(|| queue_key_with_resource_id(&resource.id, &found))
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, timestamp_to_json},
+    object::{Meta, ObjectKey, timestamp_to_json},
     queue::{Controller, Requeue},
 };
 use crate::api::{ApiServer, DeleteOptions, ObjectChange, Propagation, resource::NAMESPACES};
@@ -24,21 +24,21 @@ impl Controller for NamespaceController {
         "namespace-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         if change.is_for_resource(&NAMESPACES) {
-            return vec![Key::from_object(&change.object)];
+            return vec![ObjectKey::from_object(&change.object)];
         }
         let namespace = change.object.namespace();
         let emptying =
             || api.get(&NAMESPACES, "", namespace).is_some_and(|found| found.is_terminating());
         if change.deleted && !namespace.is_empty() && emptying() {
-            vec![Key::new("", namespace)]
+            vec![ObjectKey::new("", namespace)]
         } else {
             Vec::new()
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let namespace = cluster.get(&NAMESPACES, "", &key.name);
         let Some(namespace) = namespace.filter(|it| it.is_terminating()) else {
             return Ok(Requeue::No);
@@ -48,7 +48,7 @@ impl Controller for NamespaceController {
             marked["status"]["phase"] = "Terminating".into();
             cluster.update_status(&NAMESPACES, marked)?;
         }
-        let left = delete_contents(cluster, &key.name)?;
+        let left = delete_namespace_contents(cluster, &key.name)?;
         update_conditions(cluster, &key.name, &left)?;
         if left.is_empty() && !namespace.items("/spec/finalizers").is_empty() {
             let live = cluster.get(&NAMESPACES, "", &key.name);
@@ -61,14 +61,14 @@ impl Controller for NamespaceController {
 }
 
 #[derive(Debug, Default)]
-struct RemainingContent {
+struct RemainingNamespaceContent {
     /// The number of remaining objects, keyed by `RESOURCE.GROUP`.
     objects: BTreeMap<String, usize>,
     /// The number of remaining objects that have each finalizer.
     finalizers: BTreeMap<String, usize>,
 }
 
-impl RemainingContent {
+impl RemainingNamespaceContent {
     fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
@@ -129,7 +129,7 @@ impl RemainingContent {
 fn update_conditions(
     cluster: &mut ControllerClient,
     name: &str,
-    left: &RemainingContent,
+    left: &RemainingNamespaceContent,
 ) -> ApiResult {
     let Some(live) = cluster.get(&NAMESPACES, "", name) else {
         return Ok(());
@@ -156,15 +156,18 @@ fn update_conditions(
 }
 
 /// Deletes all objects in a namespace, and returns those that remain.
-fn delete_contents(cluster: &mut ControllerClient, namespace: &str) -> ApiResult<RemainingContent> {
+fn delete_namespace_contents(
+    cluster: &mut ControllerClient,
+    namespace: &str,
+) -> ApiResult<RemainingNamespaceContent> {
     let resources = cluster.api().resources();
     let options =
         DeleteOptions { propagation: Some(Propagation::Background), ..DeleteOptions::default() };
-    let mut left = RemainingContent::default();
+    let mut left = RemainingNamespaceContent::default();
     for resource in resources.iter().filter(|resource| resource.namespaced) {
         for object in cluster.list(resource, Some(namespace)) {
             if !object.is_terminating() {
-                cluster.delete_with(resource, namespace, object.name(), &options)?;
+                cluster.delete_with_options(resource, namespace, object.name(), &options)?;
             }
             let Some(stays) = cluster.get(resource, namespace, object.name()) else {
                 continue;

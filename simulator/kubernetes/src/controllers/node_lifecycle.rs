@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, timestamp_from_json, timestamp_to_json, with_conditions},
+    object::{Meta, ObjectKey, timestamp_from_json, timestamp_to_json, with_conditions},
     pods,
     queue::{Controller, Requeue},
-    scheduler::tolerations::{self, Tolerated},
+    scheduler::tolerations::{self, TolerationPeriod},
     timings::Timings,
 };
 use crate::api::{
@@ -69,9 +69,9 @@ impl Controller for NodeLifecycleController {
         "node-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         if change.is_for_resource(&NODES) {
-            return vec![Key::from_object(&change.object)];
+            return vec![ObjectKey::from_object(&change.object)];
         }
         // A pod is relevant only if its node has a `NoExecute` taint or no longer exists.
         let node = change.is_for_resource(&PODS).then(|| pods::node_name(&change.object)).flatten();
@@ -80,16 +80,16 @@ impl Controller for NodeLifecycleController {
             found.is_none_or(|found| found.items("/spec/taints").iter().any(is_no_execute))
         };
         let key = node.filter(|node| !change.deleted && evicts(node));
-        key.map(|node| Key::new("", node)).into_iter().collect()
+        key.map(|node| ObjectKey::new("", node)).into_iter().collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some(node) = cluster.get(&NODES, "", &key.name) else {
             return self.delete_orphaned_pods(cluster, &key.name);
         };
         self.gone.remove(&key.name);
         let silent = self.silent.lock().get(&key.name).copied();
-        let deadline = silent.map(|since| self.unreachable_at(since));
+        let deadline = silent.map(|since| self.time_to_mark_unreachable(since));
         let mut again = Requeue::No;
         match deadline {
             Some(at) if at > cluster.now() => again = Requeue::At(at),
@@ -97,14 +97,14 @@ impl Controller for NodeLifecycleController {
             None => mark_node_ready(cluster, &node)?,
         }
         sync_taints(cluster, &key.name)?;
-        Ok(again.earliest(evict_intolerant_pods(cluster, &key.name)?))
+        Ok(again.earliest(evict_pods_for_taints(cluster, &key.name)?))
     }
 }
 
 impl NodeLifecycleController {
     /// Returns when to mark a node as unreachable, given that its heartbeats stopped at `since`. This is the first
     /// periodic node check after the grace period has passed.
-    fn unreachable_at(&self, since: Timestamp) -> Timestamp {
+    fn time_to_mark_unreachable(&self, since: Timestamp) -> Timestamp {
         let deadline = since + self.grace;
         let period = self.period.as_nanos().max(1);
         let wait = (-deadline.as_nanosecond()).rem_euclid(period);
@@ -142,7 +142,7 @@ fn force_delete_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
         uid: Some(pod.uid().to_owned()),
         ..DeleteOptions::default()
     };
-    cluster.delete_with(&PODS, pod.namespace(), pod.name(), &options).map(drop)
+    cluster.delete_with_options(&PODS, pod.namespace(), pod.name(), &options).map(drop)
 }
 
 /// Sets the node's conditions to `Unknown` and marks its pods as not ready.
@@ -229,7 +229,7 @@ fn is_no_execute(taint: &Value) -> bool {
 }
 
 /// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
-fn evict_intolerant_pods(cluster: &mut ControllerClient, name: &str) -> ApiResult<Requeue> {
+fn evict_pods_for_taints(cluster: &mut ControllerClient, name: &str) -> ApiResult<Requeue> {
     let Some(node) = cluster.get(&NODES, "", name) else {
         return Ok(Requeue::No);
     };
@@ -271,10 +271,10 @@ fn evict_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
 fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Timestamp> {
     let times = taints.iter().filter_map(|taint| {
         let since = timestamp_from_json(&taint["timeAdded"]).unwrap_or(now);
-        match tolerations::tolerated_for(pod, taint) {
-            Tolerated::Forever => None,
-            Tolerated::Never => Some(since),
-            Tolerated::Seconds(seconds) => Some(since + SignedDuration::from_secs(seconds)),
+        match tolerations::no_execute_toleration(pod, taint) {
+            TolerationPeriod::Forever => None,
+            TolerationPeriod::Never => Some(since),
+            TolerationPeriod::Seconds(seconds) => Some(since + SignedDuration::from_secs(seconds)),
         }
     });
     times.min()

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{client::ControllerClient, object::Key};
+use super::{client::ControllerClient, object::ObjectKey};
 use crate::api::{ApiError, ApiServer, ObjectChange};
 pub use crate::compat::controllers_queue::*;
 
@@ -17,15 +17,18 @@ pub trait Controller: Send {
     fn name(&self) -> &'static str;
 
     /// Returns the keys of the objects to reconcile after `change`.
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key>;
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey>;
 
     /// Moves one object towards its desired state.
     ///
     /// # Errors
     ///
     /// Returns the API server's error. The object is then retried with backoff.
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key)
-    -> Result<Requeue, ApiError>;
+    fn reconcile(
+        &mut self,
+        cluster: &mut ControllerClient,
+        key: &ObjectKey,
+    ) -> Result<Requeue, ApiError>;
 }
 
 /// When to reconcile an object again if it does not change.
@@ -53,12 +56,12 @@ pub struct WorkQueue {
     changed: DelayQueue,
     /// Keys waiting for a retry or a timed requeue. An earlier reconcile caused by a change does not cancel the entry.
     again: DelayQueue,
-    failures: BTreeMap<Key, u32>,
+    failures: BTreeMap<ObjectKey, u32>,
 }
 
 /// A set of keys, ordered by the time at which each is due.
 #[derive(Debug)]
-pub(crate) struct DelayQueue<K = Key> {
+pub(crate) struct DelayQueue<K = ObjectKey> {
     due: BTreeMap<K, Timestamp>,
     order: BTreeSet<(Timestamp, K)>,
 }
@@ -99,12 +102,12 @@ impl<K: Clone + Ord> DelayQueue<K> {
 
 impl WorkQueue {
     /// Queues a reconcile of `key` at `at`, unless one is already queued for an earlier time.
-    pub fn add(&mut self, key: Key, at: Timestamp) {
+    pub fn add(&mut self, key: ObjectKey, at: Timestamp) {
         self.changed.add(key, at);
     }
 
     /// Removes and returns the next key that is due at `now`.
-    pub fn pop(&mut self, now: Timestamp) -> Option<Key> {
+    pub fn pop(&mut self, now: Timestamp) -> Option<ObjectKey> {
         let again_first = match (self.changed.next_due_time(), self.again.next_due_time()) {
             (Some(changed), Some(again)) => again < changed,
             (changed, _) => changed.is_none(),
@@ -120,7 +123,7 @@ impl WorkQueue {
     /// Records the outcome of a reconcile, and queues a requeue or a retry with backoff if needed.
     pub fn record_outcome(
         &mut self,
-        key: Key,
+        key: ObjectKey,
         outcome: &Result<Requeue, ApiError>,
         now: Timestamp,
     ) {
@@ -154,8 +157,8 @@ mod tests {
         Timestamp::from_millisecond(milli).unwrap()
     }
 
-    fn key(name: &str) -> Key {
-        Key::new("ns", name)
+    fn key(name: &str) -> ObjectKey {
+        ObjectKey::new("ns", name)
     }
 
     #[test]

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta},
+    object::{Meta, ObjectKey},
     queue::{Controller, Requeue},
 };
 use crate::api::{
@@ -16,7 +16,7 @@ use crate::api::{
 pub use crate::compat::controllers_quotas::*;
 
 /// The interval between full recounts of quota usage (`--resource-quota-sync-period`).
-const RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);
+const QUOTA_RESYNC_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
 /// The controller that updates the usage in each ResourceQuota's status.
 #[derive(Debug, Default)]
@@ -27,12 +27,12 @@ impl Controller for ResourceQuotaController {
         "resourcequota-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         let before = change.previous.as_deref();
         if change.is_for_resource(&RESOURCE_QUOTAS) {
             let same = before.is_some_and(|before| before["spec"] == object["spec"]);
-            return if same { Vec::new() } else { vec![Key::from_object(object)] };
+            return if same { Vec::new() } else { vec![ObjectKey::from_object(object)] };
         }
         let phase = |pod: &Value| pod["status"]["phase"].clone();
         let ended = change.is_for_resource(&PODS)
@@ -42,10 +42,10 @@ impl Controller for ResourceQuotaController {
             return Vec::new();
         }
         let quotas = api.list(&RESOURCE_QUOTAS, Some(object.namespace()));
-        quotas.iter().map(|quota| Key::from_object(quota)).collect()
+        quotas.iter().map(|quota| ObjectKey::from_object(quota)).collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some(quota) = cluster.get(&RESOURCE_QUOTAS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
@@ -61,6 +61,6 @@ impl Controller for ResourceQuotaController {
             counted["status"] = status;
             cluster.update_status(&RESOURCE_QUOTAS, counted)?;
         }
-        Ok(Requeue::At(cluster.now() + RESYNC_PERIOD))
+        Ok(Requeue::At(cluster.now() + QUOTA_RESYNC_PERIOD))
     }
 }

@@ -8,13 +8,13 @@ use rand::{Rng, SeedableRng, rngs::SmallRng};
 
 /// A range from which random delays are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Delay {
+pub struct DelayRange {
     pub least: SignedDuration,
     /// The upper bound of the random delay, inclusive.
     pub most: SignedDuration,
 }
 
-impl Delay {
+impl DelayRange {
     #[must_use]
     pub const fn millis(least: i64, most: i64) -> Self {
         Self { least: SignedDuration::from_millis(least), most: SignedDuration::from_millis(most) }
@@ -28,41 +28,41 @@ impl Delay {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timings {
     /// Delay from an object change until a controller reconciles it (watch event plus work queue).
-    pub controller: Delay,
+    pub controller: DelayRange,
     /// Delay from a Certificate change until cert-manager has issued the certificate.
-    pub signing: Delay,
+    pub signing: DelayRange,
     /// Delay until the scheduler binds a pending pod to a node.
-    pub scheduler: Delay,
+    pub scheduler: DelayRange,
     /// Delay from selecting a node for a PVC until its volume is provisioned.
-    pub provision: Delay,
+    pub provision: DelayRange,
     /// Delay from a pod or Service change until the endpoints are written.
-    pub endpoints: Delay,
+    pub endpoints: DelayRange,
     /// Delay until the garbage collector processes a change.
-    pub garbage: Delay,
+    pub garbage: DelayRange,
     /// Delay until the kubelet processes a change to one of its pods.
-    pub kubelet: Delay,
+    pub kubelet: DelayRange,
     /// Time to mount a pod's volumes. The kubelet polls for them every 300 ms.
-    pub mount: Delay,
+    pub mount: DelayRange,
     /// Time to create a pod sandbox and its network.
-    pub sandbox: Delay,
+    pub sandbox: DelayRange,
     /// Time to create and start a container whose image is already pulled.
-    pub container_start: Delay,
+    pub container_start: DelayRange,
     /// Delay from the exit of a deleted pod's last container until the pod object is removed.
-    pub teardown: Delay,
+    pub teardown: DelayRange,
     /// Interval at which the kubelet polls the runtime. It notices a container's state change only at the next poll.
     pub relist: SignedDuration,
     /// Interval at which the kubelet resyncs an unchanged pod, which refreshes mounted ConfigMaps and Secrets. Real
     /// kubelets use 60 s plus up to 50 % jitter.
-    pub sync: Delay,
+    pub sync: DelayRange,
     /// Delay from an EndpointSlice write until cluster DNS serves it.
-    pub dns: Delay,
+    pub dns: DelayRange,
     /// TTL of cached DNS answers. Zero by default, because kubeadm's configuration disables the cache for cluster
     /// names.
     pub dns_cache: SignedDuration,
     /// TTL of cached negative DNS answers (NXDOMAIN).
     pub dns_negative_cache: SignedDuration,
     /// Delay from an EndpointSlice write until nodes route Service traffic accordingly.
-    pub proxy: Delay,
+    pub proxy: DelayRange,
     /// Time for which a node without heartbeats stays ready (`--node-monitor-grace-period`).
     pub node_grace: SignedDuration,
     /// Interval between checks of node heartbeats (`--node-monitor-period`).
@@ -74,23 +74,23 @@ pub struct Timings {
 impl Default for Timings {
     fn default() -> Self {
         Self {
-            controller: Delay::millis(5, 20),
-            signing: Delay::millis(100, 1000),
-            scheduler: Delay::millis(5, 20),
-            provision: Delay::millis(40, 80),
-            endpoints: Delay::millis(20, 60),
-            garbage: Delay::millis(20, 80),
-            kubelet: Delay::millis(5, 25),
-            mount: Delay::millis(300, 320),
-            sandbox: Delay::millis(120, 220),
-            container_start: Delay::millis(60, 140),
-            teardown: Delay::millis(300, 500),
+            controller: DelayRange::millis(5, 20),
+            signing: DelayRange::millis(100, 1000),
+            scheduler: DelayRange::millis(5, 20),
+            provision: DelayRange::millis(40, 80),
+            endpoints: DelayRange::millis(20, 60),
+            garbage: DelayRange::millis(20, 80),
+            kubelet: DelayRange::millis(5, 25),
+            mount: DelayRange::millis(300, 320),
+            sandbox: DelayRange::millis(120, 220),
+            container_start: DelayRange::millis(60, 140),
+            teardown: DelayRange::millis(300, 500),
             relist: SignedDuration::from_secs(1),
-            sync: Delay::millis(60_000, 90_000),
-            dns: Delay::millis(20, 100),
+            sync: DelayRange::millis(60_000, 90_000),
+            dns: DelayRange::millis(20, 100),
             dns_cache: SignedDuration::ZERO,
             dns_negative_cache: SignedDuration::ZERO,
-            proxy: Delay::millis(20, 100),
+            proxy: DelayRange::millis(20, 100),
             node_grace: SignedDuration::from_secs(50),
             node_monitor: SignedDuration::from_secs(5),
             heartbeat: SignedDuration::from_secs(10),
@@ -119,7 +119,7 @@ impl Timings {
             &mut self.proxy,
         ];
         for delay in reactions {
-            *delay = Delay { least: delay.least * factor, most: delay.most * factor };
+            *delay = DelayRange { least: delay.least * factor, most: delay.most * factor };
         }
         self
     }
@@ -139,7 +139,7 @@ impl DelaySampler {
     }
 
     /// Draws a duration uniformly from the given range.
-    pub fn delay(&mut self, delay: Delay) -> SignedDuration {
+    pub fn sample_delay(&mut self, delay: DelayRange) -> SignedDuration {
         let spread = (delay.most - delay.least).as_micros();
         let spread = i64::try_from(spread).unwrap_or(i64::MAX);
         if spread <= 0 {
@@ -155,14 +155,14 @@ mod tests {
 
     #[test]
     fn a_delay_stays_between_its_bounds_and_follows_its_seed() {
-        let delay = Delay::millis(10, 20);
+        let delay = DelayRange::millis(10, 20);
         let draw = |seed| {
             let mut draw = DelaySampler::new(seed);
-            (0..100).map(|_| draw.delay(delay)).collect::<Vec<_>>()
+            (0..100).map(|_| draw.sample_delay(delay)).collect::<Vec<_>>()
         };
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
         assert!(draw(1).iter().all(|drawn| (delay.least..=delay.most).contains(drawn)));
-        assert_eq!(DelaySampler::new(1).delay(Delay::NONE), SignedDuration::ZERO);
+        assert_eq!(DelaySampler::new(1).sample_delay(DelayRange::NONE), SignedDuration::ZERO);
     }
 }

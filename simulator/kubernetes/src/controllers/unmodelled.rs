@@ -3,7 +3,7 @@
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::Key,
+    object::ObjectKey,
     queue::{Controller, Requeue},
 };
 use crate::api::{
@@ -23,16 +23,16 @@ impl Controller for UnmodelledKindWarner {
         "simulator"
     }
 
-    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
         let new = change.previous.is_none() && !change.deleted;
         if new && UNMODELLED_KINDS.iter().any(|kind| change.is_for_resource(kind)) {
-            vec![Key::from_object(&change.object)]
+            vec![ObjectKey::from_object(&change.object)]
         } else {
             Vec::new()
         }
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         for kind in UNMODELLED_KINDS {
             if let Some(object) = cluster.get(kind, &key.namespace, &key.name) {
                 let message = format!(

@@ -5,8 +5,8 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-const INITIAL_DELAY: SignedDuration = SignedDuration::from_secs(10);
-const MAX_DELAY: SignedDuration = SignedDuration::from_secs(300);
+const INITIAL_BACKOFF_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_secs(300);
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_secs(600);
 
 /// The back-off of one container or image.
@@ -25,7 +25,11 @@ impl Backoff {
     /// Returns `Some` if it is too early at `now` to retry a failure that happened at `failed`. The value is the whole
     /// back-off delay, not the time that remains.
     #[must_use]
-    pub fn active_delay(&self, failed: Timestamp, now: Timestamp) -> Option<SignedDuration> {
+    pub fn delay_if_backing_off(
+        &self,
+        failed: Timestamp,
+        now: Timestamp,
+    ) -> Option<SignedDuration> {
         let entry = self.unexpired_entry(failed)?;
         (now.duration_since(failed) < entry.pause).then_some(entry.pause)
     }
@@ -34,7 +38,7 @@ impl Backoff {
     pub fn record_retry(&mut self, failed: Timestamp, now: Timestamp) {
         let pause = self
             .unexpired_entry(failed)
-            .map_or(INITIAL_DELAY, |entry| (entry.pause * 2).min(MAX_DELAY));
+            .map_or(INITIAL_BACKOFF_DELAY, |entry| (entry.pause * 2).min(MAX_BACKOFF_DELAY));
         self.entry = Some(BackoffEntry { pause, updated: now });
     }
 
@@ -59,11 +63,11 @@ mod tests {
         let mut now = timestamp_at(0);
         let mut pauses = Vec::new();
         for _ in 0..8 {
-            let pause = backoff.active_delay(now, now).unwrap_or(SignedDuration::ZERO);
+            let pause = backoff.delay_if_backing_off(now, now).unwrap_or(SignedDuration::ZERO);
             pauses.push(pause.as_secs());
             let failed = now;
             now += pause;
-            assert_eq!(backoff.active_delay(failed, now), None);
+            assert_eq!(backoff.delay_if_backing_off(failed, now), None);
             backoff.record_retry(failed, now);
         }
         assert_eq!(pauses, [0, 10, 20, 40, 80, 160, 300, 300]);
@@ -73,9 +77,12 @@ mod tests {
     fn backoff_resets_after_ten_minutes_without_failure() {
         let mut backoff = Backoff::default();
         backoff.record_retry(timestamp_at(0), timestamp_at(0));
-        assert!(backoff.active_delay(timestamp_at(600), timestamp_at(600)).is_some());
-        assert!(backoff.active_delay(timestamp_at(601), timestamp_at(601)).is_none());
+        assert!(backoff.delay_if_backing_off(timestamp_at(600), timestamp_at(600)).is_some());
+        assert!(backoff.delay_if_backing_off(timestamp_at(601), timestamp_at(601)).is_none());
         backoff.record_retry(timestamp_at(601), timestamp_at(601));
-        assert_eq!(backoff.active_delay(timestamp_at(602), timestamp_at(602)), Some(INITIAL_DELAY));
+        assert_eq!(
+            backoff.delay_if_backing_off(timestamp_at(602), timestamp_at(602)),
+            Some(INITIAL_BACKOFF_DELAY)
+        );
     }
 }

@@ -15,7 +15,7 @@ use crate::{controllers::object::Meta, runtime::ContainerId};
 
 /// The actual state of a container, which the kubelet may not have observed yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum RuntimeState {
+pub(super) enum ActualContainerState {
     Fresh,
     Running { id: ContainerId, since: Timestamp },
     Exited(ContainerExit),
@@ -30,7 +30,7 @@ pub(super) struct WaitingReason {
 #[derive(Debug)]
 pub(super) struct ContainerWorker {
     pub(super) name: String,
-    pub(super) state: RuntimeState,
+    pub(super) state: ActualContainerState,
     pub(super) restarts: u32,
     pub(super) start_at: Option<Timestamp>,
     /// The time at which the container is killed if it has not stopped.
@@ -69,7 +69,7 @@ impl ContainerWorker {
     fn without_probes(container: &Value) -> Self {
         Self {
             name: container.text("/name").to_owned(),
-            state: RuntimeState::Fresh,
+            state: ActualContainerState::Fresh,
             restarts: 0,
             start_at: None,
             kill_at: None,
@@ -81,36 +81,36 @@ impl ContainerWorker {
             retry_at: None,
             probes: Vec::new(),
             last: None,
-            reported: container_creating_view(),
+            reported: container_creating_status(),
         }
     }
 
-    pub(super) fn running_id(&self) -> Option<ContainerId> {
+    pub(super) fn running_container_id(&self) -> Option<ContainerId> {
         match &self.state {
-            RuntimeState::Running { id, .. } => Some(*id),
+            ActualContainerState::Running { id, .. } => Some(*id),
             _ => None,
         }
     }
 
     /// Returns the container ID of the current run, or of the last one if it has exited.
-    pub(super) fn latest_id(&self) -> Option<ContainerId> {
+    pub(super) fn latest_container_id(&self) -> Option<ContainerId> {
         match &self.state {
-            RuntimeState::Fresh => None,
-            RuntimeState::Running { id, .. } => Some(*id),
-            RuntimeState::Exited(ended) => Some(ended.id),
+            ActualContainerState::Fresh => None,
+            ActualContainerState::Running { id, .. } => Some(*id),
+            ActualContainerState::Exited(ended) => Some(ended.id),
         }
     }
 
-    pub(super) fn previous_id(&self) -> Option<ContainerId> {
+    pub(super) fn previous_container_id(&self) -> Option<ContainerId> {
         self.last.as_ref().map(|ended| ended.id)
     }
 
     pub(super) fn record_start(&mut self, id: ContainerId, now: Timestamp) {
-        if let RuntimeState::Exited(ended) = &self.state {
+        if let ActualContainerState::Exited(ended) = &self.state {
             self.last = Some(ended.clone());
             self.restarts += 1;
         }
-        self.state = RuntimeState::Running { id, since: now };
+        self.state = ActualContainerState::Running { id, since: now };
         self.start_at = None;
         self.kill_at = None;
         self.stopping = false;
@@ -125,11 +125,11 @@ impl ContainerWorker {
         message: String,
         at: Timestamp,
     ) {
-        let RuntimeState::Running { id, since } = self.state else {
+        let ActualContainerState::Running { id, since } = self.state else {
             return;
         };
         let exit = ContainerExit { id, code, cause, message, started: since, finished: at };
-        self.state = RuntimeState::Exited(exit);
+        self.state = ActualContainerState::Exited(exit);
         self.kill_at = None;
         self.stopping = false;
         self.blocked = None;
@@ -140,23 +140,25 @@ impl ContainerWorker {
 
     pub(super) fn update_reported_state(&mut self, now: Timestamp) {
         let state = match (&self.state, &self.blocked) {
-            (RuntimeState::Running { id, since }, _) => {
+            (ActualContainerState::Running { id, since }, _) => {
                 ReportedState::Running { id: *id, since: *since }
             }
-            (RuntimeState::Exited(ended), None) => ReportedState::Terminated(ended.clone()),
-            (RuntimeState::Fresh, None) => container_creating_view().state,
+            (ActualContainerState::Exited(ended), None) => ReportedState::Terminated(ended.clone()),
+            (ActualContainerState::Fresh, None) => container_creating_status().state,
             (_, Some(blocked)) => ReportedState::Waiting {
                 reason: blocked.reason.clone(),
                 message: blocked.message.clone(),
             },
         };
         let last = match (&self.state, &state) {
-            (RuntimeState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended.clone()),
+            (ActualContainerState::Exited(ended), ReportedState::Waiting { .. }) => {
+                Some(ended.clone())
+            }
             _ => self.last.clone(),
         };
         if self.reported.state != state && matches!(state, ReportedState::Running { .. }) {
             for probe in &mut self.probes {
-                probe.skip_missed(now);
+                probe.skip_missed_attempts(now);
             }
         }
         self.reported.state = state;
@@ -165,10 +167,12 @@ impl ContainerWorker {
     }
 
     /// Returns the container's status as the kubelet last saw it, with `started` and `ready` taken from the probes.
-    pub(super) fn view(&self) -> ContainerView {
+    pub(super) fn reported_status(&self) -> ContainerView {
         let mut view = self.reported.clone();
         let running = match view.state {
-            ReportedState::Running { id, .. } if self.running_id() == Some(id) => Some(id),
+            ReportedState::Running { id, .. } if self.running_container_id() == Some(id) => {
+                Some(id)
+            }
             _ => None,
         };
         view.started = running.is_some_and(|id| self.is_started(id));
@@ -180,10 +184,12 @@ impl ContainerWorker {
     /// Returns the container's exit if the kubelet has observed it and not restarted the container yet.
     pub(super) fn observed_exit(&self) -> Option<&ContainerExit> {
         match (&self.state, &self.reported.state) {
-            (RuntimeState::Exited(ended), ReportedState::Terminated(seen)) if ended == seen => {
+            (ActualContainerState::Exited(ended), ReportedState::Terminated(seen))
+                if ended == seen =>
+            {
                 Some(ended)
             }
-            (RuntimeState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended),
+            (ActualContainerState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended),
             _ => None,
         }
     }
@@ -194,7 +200,7 @@ impl ContainerWorker {
 
     fn has_passed_probe(&self, purpose: ProbeKind, id: ContainerId) -> bool {
         let probe = self.probes.iter().find(|probe| probe.purpose == purpose);
-        probe.is_none_or(|probe| probe.has_passed(id))
+        probe.is_none_or(|probe| probe.is_passing_for(id))
     }
 
     /// Returns the container to probe, or `None` if it is not running or the kubelet has not yet seen it start.
@@ -202,7 +208,7 @@ impl ContainerWorker {
         let ReportedState::Running { id, since } = self.reported.state else {
             return None;
         };
-        (self.running_id() == Some(id)).then(|| ProbeTarget {
+        (self.running_container_id() == Some(id)).then(|| ProbeTarget {
             container: id,
             running_since: since,
             started: self.is_started(id),
@@ -213,7 +219,7 @@ impl ContainerWorker {
     /// Triggers the readiness probe immediately, as the kubelet does whenever it writes the status of a started
     /// container that is not ready.
     pub(super) fn trigger_readiness_probe(&mut self, now: Timestamp) {
-        let view = self.view();
+        let view = self.reported_status();
         if view.started && !view.ready {
             for probe in &mut self.probes {
                 if probe.purpose == ProbeKind::Readiness {
@@ -224,13 +230,13 @@ impl ContainerWorker {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
-        let seen = matches!(self.reported.state, ReportedState::Running { id, .. } if self.running_id() == Some(id));
+        let seen = matches!(self.reported.state, ReportedState::Running { id, .. } if self.running_container_id() == Some(id));
         let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next_attempt_time);
         probes.chain(self.start_at).chain(self.kill_at).min()
     }
 }
 
-fn container_creating_view() -> ContainerView {
+fn container_creating_status() -> ContainerView {
     let state =
         ReportedState::Waiting { reason: "ContainerCreating".to_owned(), message: String::new() };
     ContainerView { state, last: None, restarts: 0, ready: false, started: false }

@@ -91,7 +91,7 @@ pub(super) fn container_status(container: &Value, view: &ContainerView) -> Value
         status["lastState"] = terminated_state(last);
     }
     if let Some(id) = id {
-        status["containerID"] = container_id(id).into();
+        status["containerID"] = format_container_id(id).into();
         status["imageID"] = image.into();
     }
     let mounts: Vec<Value> = container.items("/volumeMounts").iter().map(mount_status).collect();
@@ -118,7 +118,7 @@ fn terminated_state(ended: &ContainerExit) -> Value {
         TerminationCause::Exited => "Error",
     };
     let mut terminated = json!({
-        "exitCode": ended.code, "reason": reason, "containerID": container_id(ended.id),
+        "exitCode": ended.code, "reason": reason, "containerID": format_container_id(ended.id),
         "startedAt": timestamp_to_json(ended.started), "finishedAt": timestamp_to_json(ended.finished),
     });
     if !ended.message.is_empty() {
@@ -127,7 +127,7 @@ fn terminated_state(ended: &ContainerExit) -> Value {
     json!({"terminated": terminated})
 }
 
-fn container_id(id: ContainerId) -> String {
+fn format_container_id(id: ContainerId) -> String {
     format!("containerd://{:064x}", id.0)
 }
 

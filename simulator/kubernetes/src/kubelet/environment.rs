@@ -95,7 +95,7 @@ pub fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> Str
         if let Some(after) = rest.strip_prefix('$') {
             expanded.push('$');
             rest = after;
-        } else if let Some((name, after)) = parse_reference(rest) {
+        } else if let Some((name, after)) = split_variable_reference(rest) {
             match variables.get(name) {
                 Some(value) => expanded.push_str(value),
                 None => expanded.push_str(&format!("$({name})")),
@@ -109,7 +109,7 @@ pub fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> Str
     expanded
 }
 
-fn parse_reference(text: &str) -> Option<(&str, &str)> {
+fn split_variable_reference(text: &str) -> Option<(&str, &str)> {
     text.strip_prefix('(')?.split_once(')')
 }
 

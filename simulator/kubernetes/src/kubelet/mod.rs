@@ -36,20 +36,20 @@ use self::{
 use super::{
     api::{ApiServer, ObjectChange, resource::PODS},
     controllers::{
-        events::{EventRecorder, EventStyle},
+        events::{EventFieldStyle, EventRecorder},
         object::Meta,
         pods,
         queue::DelayQueue,
-        timings::{Delay, DelaySampler, Timings},
+        timings::{DelayRange, DelaySampler, Timings},
     },
-    runtime::{ContainerId, ContainerRuntime, Observation, Signal},
+    runtime::{ContainerId, ContainerRuntime, RuntimeEvent, Signal},
 };
 pub use crate::compat::kubelet::*;
 use crate::controllers::client::{ControllerClient, TraceEntry};
 
 /// The operating state of a node and its kubelet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Power {
+pub enum NodePowerState {
     /// The node and its kubelet run normally.
     On,
     /// The kubelet is down, but containers keep running.
@@ -59,7 +59,7 @@ pub enum Power {
     Off,
 }
 
-impl Power {
+impl NodePowerState {
     fn is_kubelet_running(self) -> bool {
         matches!(self, Self::On | Self::OldFiles)
     }
@@ -73,7 +73,7 @@ struct PodLocation {
 
 struct Kubelet {
     node: NodeInfo,
-    power: Power,
+    power: NodePowerState,
     /// Whether the node has been powered off since the kubelet last ran.
     rebooted: bool,
     /// The time of the last heartbeat, if the kubelet is down.
@@ -81,7 +81,7 @@ struct Kubelet {
     recorder: EventRecorder,
     pods: BTreeMap<String, PodWorker>,
     /// Container events that occurred while the kubelet was down.
-    missed: Vec<Observation>,
+    missed: Vec<RuntimeEvent>,
 }
 
 pub struct Kubelets {
@@ -116,19 +116,19 @@ impl Kubelets {
     }
 
     pub fn add_node(&mut self, name: &str, ip: &str) {
-        let relist = Delay { least: SignedDuration::ZERO, most: self.timings.relist };
+        let relist = DelayRange { least: SignedDuration::ZERO, most: self.timings.relist };
         let node = NodeInfo {
             name: name.to_owned(),
             ip: ip.to_owned(),
-            phase: self.draw.delay(relist),
+            phase: self.draw.sample_delay(relist),
             clock_offset: SignedDuration::ZERO,
         };
         let kubelet = Kubelet {
             node,
-            power: Power::On,
+            power: NodePowerState::On,
             rebooted: false,
             silent_since: None,
-            recorder: EventRecorder::new("kubelet", name, EventStyle::Counted),
+            recorder: EventRecorder::new("kubelet", name, EventFieldStyle::Counted),
             pods: BTreeMap::new(),
             missed: Vec::new(),
         };
@@ -144,7 +144,7 @@ impl Kubelets {
 
     /// Returns the time of the last heartbeat of each node whose kubelet is down.
     #[must_use]
-    pub fn missing_heartbeats(&self) -> BTreeMap<String, Timestamp> {
+    pub fn last_heartbeats_of_down_nodes(&self) -> BTreeMap<String, Timestamp> {
         let silent =
             |(name, kubelet): (&String, &Kubelet)| Some((name.clone(), kubelet.silent_since?));
         self.nodes.iter().filter_map(silent).collect()
@@ -163,9 +163,9 @@ impl Kubelets {
         };
         let location =
             PodLocation { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
-        let at = now + self.draw.delay(self.timings.kubelet);
+        let at = now + self.draw.sample_delay(self.timings.kubelet);
         match kubelet.pods.get_mut(&location.pod_uid) {
-            Some(worker) if is_own_write(worker, change) => return,
+            Some(worker) if has_seen_pod_version(worker, change) => return,
             Some(worker) => {
                 if change.deleted {
                     // The final version of the pod carries the remaining grace period.
@@ -218,8 +218,8 @@ impl Kubelets {
             .max_by_key(|worker| !worker.removed)
             .and_then(|worker| worker.containers.iter().find(|run| run.name == container));
         found.map_or(ContainerRuns::default(), |worker| ContainerRuns {
-            latest: worker.latest_id(),
-            previous: worker.previous_id(),
+            latest: worker.latest_container_id(),
+            previous: worker.previous_container_id(),
         })
     }
 
@@ -229,7 +229,7 @@ impl Kubelets {
         workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
-    /// Powers a node on or off, or makes its kubelet go down or stop updating mounted files. See [`Power`].
+    /// Powers a node on or off, or makes its kubelet go down or stop updating mounted files. See [`NodePowerState`].
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,
@@ -237,13 +237,13 @@ impl Kubelets {
         notes: &mut Vec<TraceEntry>,
         now: Timestamp,
         node: &str,
-        power: Power,
+        power: NodePowerState,
     ) {
         let Some(kubelet) = self.nodes.get_mut(node) else {
             return;
         };
         let before = std::mem::replace(&mut kubelet.power, power);
-        kubelet.rebooted |= power == Power::Off;
+        kubelet.rebooted |= power == NodePowerState::Off;
         let rebooted = power.is_kubelet_running() && std::mem::take(&mut kubelet.rebooted);
         if !power.is_kubelet_running() {
             let since = last_heartbeat(now, kubelet.node.phase, self.timings.heartbeat);
@@ -252,9 +252,9 @@ impl Kubelets {
             kubelet.silent_since = None;
         }
         let uids: Vec<String> = kubelet.pods.keys().cloned().collect();
-        if power == Power::Off && before != Power::Off {
+        if power == NodePowerState::Off && before != NodePowerState::Off {
             let containers = kubelet.pods.values().flat_map(|pod| &pod.containers);
-            for id in containers.filter_map(ContainerWorker::running_id) {
+            for id in containers.filter_map(ContainerWorker::running_container_id) {
                 runtime.signal(id, Signal::Kill);
             }
         }
@@ -263,7 +263,7 @@ impl Kubelets {
             self.syncs.cancel(&location);
             if power.is_kubelet_running() {
                 self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
-                    worker.abandon_probes();
+                    worker.abandon_probe_attempts();
                     if rebooted {
                         worker.handle_reboot(context);
                     }
@@ -296,22 +296,22 @@ impl Kubelets {
         runtime: &mut dyn ContainerRuntime,
         notes: &mut Vec<TraceEntry>,
         now: Timestamp,
-        observation: Observation,
+        observation: RuntimeEvent,
     ) {
-        let (Observation::Exited { container, .. } | Observation::Probed { container, .. }) =
+        let (RuntimeEvent::Exited { container, .. } | RuntimeEvent::Probed { container, .. }) =
             observation;
         let Some(location) = self.running.get(&container).cloned() else {
             return;
         };
         if let Some(kubelet) = self.nodes.get_mut(&location.node)
-            && kubelet.power == Power::KubeletDown
+            && kubelet.power == NodePowerState::KubeletDown
         {
             kubelet.missed.push(observation);
             return;
         }
         self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
             match &observation {
-                Observation::Exited { container, code, out_of_memory, at } => {
+                RuntimeEvent::Exited { container, code, out_of_memory, at } => {
                     let cause = if *out_of_memory {
                         TerminationCause::OutOfMemory
                     } else {
@@ -319,7 +319,7 @@ impl Kubelets {
                     };
                     worker.handle_exit(*container, *code, cause, *at, context);
                 }
-                Observation::Probed { container, token, result } => {
+                RuntimeEvent::Probed { container, token, result } => {
                     worker.handle_probe_result(*container, *token, result, context);
                 }
             }
@@ -351,7 +351,7 @@ impl Kubelets {
             timings: &self.timings,
             draw: &mut self.draw,
             node: &kubelet.node,
-            old_files: kubelet.power == Power::OldFiles,
+            old_files: kubelet.power == NodePowerState::OldFiles,
             token: &mut self.token,
         };
         let uid = &location.pod_uid;
@@ -364,7 +364,8 @@ impl Kubelets {
         let worker = kubelet.pods.get_mut(uid).expect("inserted above if it was missing");
         work(worker, &mut context);
         let next = worker.next_deadline();
-        for container in worker.containers.iter().filter_map(ContainerWorker::running_id) {
+        for container in worker.containers.iter().filter_map(ContainerWorker::running_container_id)
+        {
             self.running.insert(container, location.clone());
         }
         if worker.stage == PodStage::Gone || (worker.stage == PodStage::Finished && worker.removed)
@@ -385,7 +386,7 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
 }
 
 /// Whether `change` can be ignored because `worker` already has that pod version, as after its own status update.
-fn is_own_write(worker: &PodWorker, change: &ObjectChange) -> bool {
+fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }

@@ -18,12 +18,12 @@ use super::{
 };
 use crate::{
     api::resource::PODS,
-    controllers::{object::Meta, pods, timings::Delay},
+    controllers::{object::Meta, pods, timings::DelayRange},
     runtime::{ContainerId, Sandbox, Volume},
 };
 
 /// Delay before a failed pod sync is retried: 10 s plus up to 50 % jitter.
-pub(super) const SYNC_RETRY_DELAY: Delay = Delay::millis(10_000, 15_000);
+pub(super) const SYNC_RETRY_DELAY: DelayRange = DelayRange::millis(10_000, 15_000);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PodStage {
@@ -67,7 +67,7 @@ pub(super) struct PodWorker {
 impl PodWorker {
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
-        let stage_at = context.time_after(context.timings.mount);
+        let stage_at = context.sample_time_after(context.timings.mount);
         let mut worker = Self {
             stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
@@ -83,7 +83,7 @@ impl PodWorker {
             relist_at: None,
             pod,
         };
-        if worker.has_blocked_container() {
+        if worker.has_container_unable_to_start() {
             // A container that cannot run is reported in the status but never started.
             worker.stage_at = None;
             worker.relist_at = Some(context.next_relist_time());
@@ -102,10 +102,10 @@ impl PodWorker {
             let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
             if due(self.stage_at) {
                 self.stage_at = None;
-                self.advance_stage(context);
+                self.advance_pod_stage(context);
             } else if due(self.relist_at) {
                 self.relist_at = None;
-                self.relist_containers(now);
+                self.update_reported_states(now);
                 self.sync_at = Some(now);
             } else if due(self.sync_at) {
                 self.sync_at = None;
@@ -130,7 +130,7 @@ impl PodWorker {
     }
 
     /// Forgets all probe attempts in flight. Called when the kubelet restarts, because their results may never arrive.
-    pub(super) fn abandon_probes(&mut self) {
+    pub(super) fn abandon_probe_attempts(&mut self) {
         for container in &mut self.containers {
             for probe in &mut container.probes {
                 probe.abandon_attempt();
@@ -148,13 +148,13 @@ impl PodWorker {
         self.removed || self.pod.is_terminating()
     }
 
-    pub(super) fn relist_containers(&mut self, now: Timestamp) {
+    pub(super) fn update_reported_states(&mut self, now: Timestamp) {
         for container in &mut self.containers {
             container.update_reported_state(now);
         }
     }
 
-    fn advance_stage(&mut self, context: &mut PodContext) {
+    fn advance_pod_stage(&mut self, context: &mut PodContext) {
         match self.stage {
             PodStage::Mounting { failures } => self.mount_volumes(context, failures),
             PodStage::Networking => self.create_sandbox(context),
@@ -168,7 +168,7 @@ impl PodWorker {
             Ok(volumes) => {
                 self.volumes = volumes;
                 self.stage = PodStage::Networking;
-                self.stage_at = Some(context.time_after(context.timings.sandbox));
+                self.stage_at = Some(context.sample_time_after(context.timings.sandbox));
             }
             Err(why) => {
                 context.cluster.record_warning(&self.pod, "FailedMount", &why.to_string());
@@ -200,7 +200,7 @@ impl PodWorker {
             Err(why) => {
                 let message = format!("Failed to create pod sandbox: {why}");
                 context.cluster.record_warning(&self.pod, "FailedCreatePodSandBox", &message);
-                self.stage_at = Some(context.time_after(SYNC_RETRY_DELAY));
+                self.stage_at = Some(context.sample_time_after(SYNC_RETRY_DELAY));
             }
         }
     }
@@ -209,20 +209,20 @@ impl PodWorker {
     pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
         let (mut at, runnable) = (context.now(), self.runnable_containers());
         for container in &mut self.containers[runnable] {
-            at += context.draw.delay(context.timings.container_start);
+            at += context.draw.sample_delay(context.timings.container_start);
             container.start_at = Some(at);
         }
     }
 
     /// Reconciles the pod's containers, mounted files and status with the pod object.
     fn sync(&mut self, context: &mut PodContext) {
-        self.refresh_pod(context);
+        self.reload_pod_object(context);
         if self.is_terminating() {
             self.stop_containers(context);
         }
         if self.stage == PodStage::Running {
             if !context.old_files {
-                self.refresh_files(context);
+                self.refresh_mounted_files(context);
             }
             self.reconcile_containers(context);
         }
@@ -230,14 +230,17 @@ impl PodWorker {
             return;
         }
         self.write_status(context);
-        let again =
-            if self.has_blocked_container() { SYNC_RETRY_DELAY } else { context.timings.sync };
+        let again = if self.has_container_unable_to_start() {
+            SYNC_RETRY_DELAY
+        } else {
+            context.timings.sync
+        };
         if self.stage != PodStage::Finished {
-            self.sync_at = Some(context.time_after(again));
+            self.sync_at = Some(context.sample_time_after(again));
         }
     }
 
-    pub(super) fn refresh_pod(&mut self, context: &PodContext) {
+    pub(super) fn reload_pod_object(&mut self, context: &PodContext) {
         match context.cluster.get(&PODS, self.pod.namespace(), self.pod.name()) {
             Some(pod) if pod.uid() == self.pod.uid() => self.pod = pod,
             _ => self.removed = true,
@@ -263,15 +266,15 @@ impl PodWorker {
     }
 
     fn container_views(&self, range: Range<usize>) -> Vec<ContainerView> {
-        self.containers[range].iter().map(ContainerWorker::view).collect()
+        self.containers[range].iter().map(ContainerWorker::reported_status).collect()
     }
 
-    fn has_blocked_container(&self) -> bool {
+    fn has_container_unable_to_start(&self) -> bool {
         self.containers.iter().any(|container| container.blocked.is_some())
     }
 
     /// Updates the files of mounted ConfigMaps and Secrets to their current contents.
-    fn refresh_files(&mut self, context: &mut PodContext) {
+    fn refresh_mounted_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let Ok(fresh) =
             volumes::resolve_volumes(context.cluster.api(), &self.pod, &self.addresses(context))
@@ -285,7 +288,7 @@ impl PodWorker {
         for (index, worker) in self.containers.iter().enumerate() {
             let spec = self.container_spec(index);
             let (Some(id), Ok(mounts)) =
-                (worker.running_id(), volumes::container_mounts(spec, &self.volumes))
+                (worker.running_container_id(), volumes::container_mounts(spec, &self.volumes))
             else {
                 continue;
             };
@@ -321,7 +324,7 @@ impl PodWorker {
             pod["status"] = status;
             match context.cluster.update_status(&PODS, pod) {
                 Ok(pod) => self.pod = pod,
-                Err(_) => self.sync_at = Some(context.time_after(context.timings.kubelet)),
+                Err(_) => self.sync_at = Some(context.sample_time_after(context.timings.kubelet)),
             }
         }
         for container in &mut self.containers {
@@ -336,14 +339,14 @@ impl PodWorker {
             container.record_exit(255, TerminationCause::Lost, String::new(), now);
             container.start_at = None;
         }
-        self.relist_containers(now);
+        self.update_reported_states(now);
         self.sync_at = Some(now);
         if self.remove_sandbox(context) && !self.is_terminating() && self.stage == PodStage::Running
         {
             let message = "Pod sandbox changed, it will be killed and re-created.";
             context.cluster.record_event(&self.pod, "SandboxChanged", message);
             self.stage = PodStage::Networking;
-            self.stage_at = Some(context.time_after(context.timings.sandbox));
+            self.stage_at = Some(context.sample_time_after(context.timings.sandbox));
         }
         self.schedule_teardown_if_stopped(context);
     }
@@ -352,7 +355,10 @@ impl PodWorker {
     pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
         let had_sandbox = std::mem::take(&mut self.sandbox);
         if had_sandbox {
-            let runs = self.containers.iter().flat_map(|it| [it.latest_id(), it.previous_id()]);
+            let runs = self
+                .containers
+                .iter()
+                .flat_map(|it| [it.latest_container_id(), it.previous_container_id()]);
             let ended = runs.flatten().map(|id| (id, context.runtime.logs(id)));
             self.logs.extend(ended.filter(|(_, lines)| !lines.is_empty()));
             context.runtime.remove_sandbox(self.pod.uid());
@@ -361,7 +367,7 @@ impl PodWorker {
     }
 
     pub(super) fn container_index(&mut self, id: ContainerId) -> Option<usize> {
-        self.containers.iter().position(|container| container.running_id() == Some(id))
+        self.containers.iter().position(|container| container.running_container_id() == Some(id))
     }
 
     pub(super) fn addresses(&self, context: &PodContext) -> PodAddresses {

@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::{
     controllers::{
         client::ControllerClient,
-        timings::{Delay, DelaySampler, Timings},
+        timings::{DelayRange, DelaySampler, Timings},
     },
     runtime::ContainerRuntime,
 };
@@ -38,8 +38,8 @@ impl PodContext<'_, '_> {
         self.cluster.now()
     }
 
-    pub(super) fn time_after(&mut self, delay: Delay) -> Timestamp {
-        self.cluster.now() + self.draw.delay(delay)
+    pub(super) fn sample_time_after(&mut self, delay: DelayRange) -> Timestamp {
+        self.cluster.now() + self.draw.sample_delay(delay)
     }
 
     /// Returns when the kubelet next polls the runtime for container states (the periodic PLEG relist).

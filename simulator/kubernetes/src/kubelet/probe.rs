@@ -40,7 +40,7 @@ impl ProbeKind {
     }
 
     /// Returns the probe's result until its first attempt: failing (readiness), passing (liveness) or `None` (startup).
-    fn initial_verdict(self) -> Option<bool> {
+    fn result_before_first_attempt(self) -> Option<bool> {
         match self {
             Self::Startup => None,
             Self::Readiness => Some(false),
@@ -97,7 +97,7 @@ impl ProbeSettings {
         if spec.is_null() {
             return Ok(None);
         }
-        let (port, path) = port_and_path(spec, field)?;
+        let (port, path) = probe_port_and_path(spec, field)?;
         let number = |name: &str, default: i64| spec[name].as_i64().unwrap_or(default);
         let count =
             |name: &str, default: i64| u32::try_from(number(name, default)).unwrap_or(1).max(1);
@@ -116,7 +116,7 @@ impl ProbeSettings {
     }
 }
 
-fn port_and_path<'a>(
+fn probe_port_and_path<'a>(
     spec: &'a Value,
     field: &'static str,
 ) -> Result<(Value, &'a str), UnsupportedSpec> {
@@ -226,7 +226,7 @@ impl Probe {
 
     /// Skips the attempts that were missed while no container ran, by moving the next one forward in whole periods
     /// until it is at or after `now`.
-    pub fn skip_missed(&mut self, now: Timestamp) {
+    pub fn skip_missed_attempts(&mut self, now: Timestamp) {
         while self.next < now {
             self.next += self.settings.period;
         }
@@ -243,7 +243,7 @@ impl Probe {
         }
         if self.container != Some(target.container) {
             self.container = Some(target.container);
-            self.verdict = self.purpose.initial_verdict();
+            self.verdict = self.purpose.result_before_first_attempt();
             self.on_hold = false;
         }
         let ending = target.terminating && self.purpose != ProbeKind::Readiness;
@@ -295,7 +295,7 @@ impl Probe {
     }
 
     #[must_use]
-    pub fn has_passed(&self, container: ContainerId) -> bool {
+    pub fn is_passing_for(&self, container: ContainerId) -> bool {
         self.container == Some(container) && self.verdict == Some(true)
     }
 }

@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-use super::{Kubelets, PodLocation, Power};
+use super::{Kubelets, NodePowerState, PodLocation};
 use crate::{api::ApiServer, controllers::client::TraceEntry, runtime::ContainerRuntime};
 
 impl Kubelets {
@@ -16,7 +16,7 @@ impl Kubelets {
         now: Timestamp,
         node: &str,
     ) {
-        self.set_power(api, runtime, notes, now, node, Power::Off);
+        self.set_power(api, runtime, notes, now, node, NodePowerState::Off);
         // Drain the runtime's events. Exits on this node are ignored, but those on others must be handled.
         for observation in runtime.observe() {
             self.handle_runtime_event(api, runtime, notes, now, observation);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     backoff::Backoff,
-    container::{RuntimeState, WaitingReason},
+    container::{ActualContainerState, WaitingReason},
     container_status::TerminationCause,
     environment,
     pod::{PodStage, PodWorker, SYNC_RETRY_DELAY},
@@ -34,7 +34,7 @@ impl PodWorker {
             }
             if container.kill_at.is_some_and(|at| at <= now) {
                 container.kill_at = None;
-                if let Some(id) = container.running_id() {
+                if let Some(id) = container.running_container_id() {
                     context.runtime.signal(id, Signal::Kill);
                 }
                 return true;
@@ -52,15 +52,16 @@ impl PodWorker {
         let (mut ended, runnable) = (0, self.runnable_containers());
         for index in runnable.clone() {
             let container = &self.containers[index];
-            let stuck = container.blocked.is_some() && container.state == RuntimeState::Fresh;
+            let stuck =
+                container.blocked.is_some() && container.state == ActualContainerState::Fresh;
             if stuck && container.start_at.is_none() {
                 self.retry_start(index, context);
                 continue;
             }
             let Some(end) = container.observed_exit() else {
                 // The preceding init container has just succeeded.
-                if container.state == RuntimeState::Fresh && container.start_at.is_none() {
-                    let at = context.time_after(context.timings.container_start);
+                if container.state == ActualContainerState::Fresh && container.start_at.is_none() {
+                    let at = context.sample_time_after(context.timings.container_start);
                     self.containers[index].start_at = Some(at);
                 }
                 continue;
@@ -86,9 +87,9 @@ impl PodWorker {
         let (namespace, name, uid) = (self.pod.namespace(), self.pod.name(), self.pod.uid());
         let full = format!("{name}_{namespace}({uid})");
         let container = &mut self.containers[index];
-        let Some(pause) = container.crash.active_delay(failed, now) else {
+        let Some(pause) = container.crash.delay_if_backing_off(failed, now) else {
             container.crash.record_retry(failed, now);
-            container.start_at = Some(context.time_after(context.timings.container_start));
+            container.start_at = Some(context.sample_time_after(context.timings.container_start));
             return;
         };
         // The back-off appears in the status only at the next sync, as on a real node, where the status is written
@@ -120,7 +121,7 @@ impl PodWorker {
             container.start_at = Some(now);
             return;
         }
-        if container.pull.active_delay(*failed, now).is_none() {
+        if container.pull.delay_if_backing_off(*failed, now).is_none() {
             container.start_at = Some(now);
             return;
         }
@@ -141,7 +142,12 @@ impl PodWorker {
         let container = match self.build_container(&spec, context) {
             Ok(container) => container,
             Err(why) => {
-                return self.mark_blocked(index, "CreateContainerConfigError", why, context);
+                return self.mark_container_start_blocked(
+                    index,
+                    "CreateContainerConfigError",
+                    why,
+                    context,
+                );
             }
         };
         match context.runtime.start(self.pod.uid(), &container) {
@@ -188,7 +194,12 @@ impl PodWorker {
         context: &mut PodContext,
     ) {
         if failed.reason != "ErrImagePull" {
-            return self.mark_blocked(index, &failed.reason, failed.message, context);
+            return self.mark_container_start_blocked(
+                index,
+                &failed.reason,
+                failed.message,
+                context,
+            );
         }
         let now = context.now();
         let container = &mut self.containers[index];
@@ -207,7 +218,7 @@ impl PodWorker {
         self.relist_at = Some(context.next_relist_time());
     }
 
-    fn mark_blocked(
+    fn mark_container_start_blocked(
         &mut self,
         index: usize,
         reason: &str,
@@ -225,7 +236,7 @@ impl PodWorker {
 
     /// Schedules a pod sync that will try again to start the container at `index`.
     fn schedule_retry(&mut self, index: usize, context: &mut PodContext) {
-        let at = context.time_after(SYNC_RETRY_DELAY);
+        let at = context.sample_time_after(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
         self.schedule_sync(at);
     }

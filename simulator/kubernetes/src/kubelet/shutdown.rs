@@ -25,7 +25,7 @@ impl PodWorker {
         let until = context.now() + self.grace_period();
         for container in &mut self.containers {
             container.start_at = None;
-            let Some(id) = container.running_id() else {
+            let Some(id) = container.running_container_id() else {
                 continue;
             };
             match container.kill_at {
@@ -42,13 +42,14 @@ impl PodWorker {
     }
 
     pub(super) fn schedule_teardown_if_stopped(&mut self, context: &mut PodContext) {
-        let running = self.containers.iter().any(|container| container.running_id().is_some());
+        let running =
+            self.containers.iter().any(|container| container.running_container_id().is_some());
         if self.stage != PodStage::Stopping || running {
             return;
         }
-        self.relist_containers(context.now());
+        self.update_reported_states(context.now());
         self.stage = PodStage::Leaving;
-        self.stage_at = Some(context.time_after(context.timings.teardown));
+        self.stage_at = Some(context.sample_time_after(context.timings.teardown));
     }
 
     /// Returns the pod's termination grace period, which is at least two seconds.
@@ -61,7 +62,7 @@ impl PodWorker {
     pub(super) fn finalize_deletion(&mut self, context: &mut PodContext) {
         self.remove_sandbox(context);
         self.stage = PodStage::Gone;
-        self.refresh_pod(context);
+        self.reload_pod_object(context);
         if self.removed {
             return;
         }
@@ -73,7 +74,7 @@ impl PodWorker {
         };
         let (namespace, name) = (self.pod.namespace(), self.pod.name());
         // The pod may already be gone or replaced by one of the same name; both are fine.
-        let _ = context.cluster.delete_with(&PODS, namespace, name, &options);
+        let _ = context.cluster.delete_with_options(&PODS, namespace, name, &options);
     }
 
     /// Marks the pod as finished and removes its sandbox, after all containers exited on their own.

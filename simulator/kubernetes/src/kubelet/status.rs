@@ -62,7 +62,7 @@ pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
         "containerStatuses": container_statuses(pod.items("/spec/containers"), &view.containers),
     });
     if !view.inits.is_empty() {
-        status["initContainerStatuses"] = init_statuses(pod, view);
+        status["initContainerStatuses"] = init_container_statuses(pod, view);
         if !is_pod_initialized(view) {
             for container in status["containerStatuses"].as_array_mut().into_iter().flatten() {
                 container["state"] = json!({"waiting": {"reason": "PodInitializing"}});
@@ -93,7 +93,7 @@ fn is_pod_initialized(view: &PodView) -> bool {
 }
 
 /// Builds `initContainerStatuses`. An init container is `ready` once it succeeds, and never `started`.
-fn init_statuses(pod: &Value, view: &PodView) -> Value {
+fn init_container_statuses(pod: &Value, view: &PodView) -> Value {
     let mut statuses = container_statuses(pod.items("/spec/initContainers"), &view.inits);
     for (status, container) in statuses.iter_mut().zip(&view.inits) {
         status["ready"] = has_succeeded(container).into();

@@ -8,7 +8,7 @@
 
 use serde_json::Value;
 
-const MAX_LOG_BYTES: usize = 2048;
+const MAX_LOG_FALLBACK_BYTES: usize = 2048;
 const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 /// The maximum combined size of a pod's termination messages, in bytes.
 const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
@@ -34,7 +34,7 @@ pub(super) fn termination_message(
             text.push_str(line);
             text.push('\n');
         }
-        last_bytes(text, MAX_LOG_BYTES)
+        last_bytes(text, MAX_LOG_FALLBACK_BYTES)
     } else {
         last_bytes(written, MAX_TERMINATION_LOG_BYTES)
     };

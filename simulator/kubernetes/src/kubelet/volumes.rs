@@ -127,12 +127,12 @@ fn resolve_volume(
     if let Some(source) = source("configMap") {
         let name = source.text("/name");
         let found = api.get(&CONFIG_MAPS, pod.namespace(), name);
-        return config_volume(found.as_deref(), source, ("configmap", name));
+        return config_map_or_secret_volume(found.as_deref(), source, ("configmap", name));
     }
     if let Some(source) = source("secret") {
         let name = source.text("/secretName");
         let found = api.get(&SECRETS, pod.namespace(), name);
-        return config_volume(found.as_deref(), source, ("secret", name));
+        return config_map_or_secret_volume(found.as_deref(), source, ("secret", name));
     }
     if let Some(source) = source("projected") {
         return projected_volume(api, pod, source, addresses);
@@ -152,7 +152,7 @@ fn resolve_volume(
     Err(format!("not modelled: a volume of kind {}", kinds.join(", ")))
 }
 
-fn config_volume(
+fn config_map_or_secret_volume(
     object: Option<&Value>,
     source: &Value,
     (kind, name): (&str, &str),

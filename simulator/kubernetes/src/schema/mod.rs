@@ -13,7 +13,7 @@ mod types;
 
 pub use crate::compat::schema::*;
 pub use ownership::{
-    ApplyError, Conflict, Manager, ScaleOwners, TypeMismatch, apply, owns_field,
+    ApplyError, Conflict, Manager, ScaleFieldOwnership, TypeMismatch, apply, owns_field,
     restore_times_if_unchanged, track_update,
 };
 pub use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};

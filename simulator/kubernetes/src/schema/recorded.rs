@@ -11,12 +11,12 @@ use super::{
     restore_times_if_unchanged, strategic_merge_patch, track_update,
 };
 
-const CUSTOM_RESOURCES: &str = include_str!("recorded/custom_resources.json");
-const BUILT_INS: &str = include_str!("recorded/built_ins.json");
-const VALIDATION: &str = include_str!("recorded/validation.json");
+const RECORDED_CRD_SCENARIOS: &str = include_str!("recorded/custom_resources.json");
+const RECORDED_BUILTIN_SCENARIOS: &str = include_str!("recorded/built_ins.json");
+const RECORDED_VALIDATION_CASES: &str = include_str!("recorded/validation.json");
 const REJECTED_SCHEMAS: &str = include_str!("recorded/refused_schemas.json");
 
-fn schema_of(scenario: &Value) -> TypeSchema {
+fn scenario_type_schema(scenario: &Value) -> TypeSchema {
     match &scenario["schema"] {
         Value::Null => {
             let text = |name: &str| scenario[name].as_str().unwrap();
@@ -28,7 +28,7 @@ fn schema_of(scenario: &Value) -> TypeSchema {
 
 /// Builds the field manager for replaying a recorded request (`step`), with the time that the real server recorded. If
 /// the request changed nothing, uses a far-future time instead, so that the test notices if that time is written.
-fn step_manager(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
+fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
     let unchanged = before == Some(&step["result"]);
@@ -91,14 +91,14 @@ fn collect_differences(found: &Value, expected: &Value, path: &str, all: &mut Ve
     }
 }
 
-fn assert_same(found: &Value, expected: &Value, what: &str) {
+fn assert_json_equal(found: &Value, expected: &Value, what: &str) {
     let mut all = Vec::new();
     collect_differences(found, expected, "", &mut all);
     assert!(all.is_empty(), "{what}:\n{}", all.join("\n"));
 }
 
-fn replay(scenario: &Value) {
-    let schema = schema_of(scenario);
+fn replay_recorded_scenario(scenario: &Value) {
+    let schema = scenario_type_schema(scenario);
     let open_api = scenario.get("schema").filter(|schema| !schema.is_null());
     let structure = open_api.map(|schema| StructuralSchema::from_crd(schema).unwrap());
     let api_version = scenario["apiVersion"].as_str().unwrap();
@@ -108,14 +108,14 @@ fn replay(scenario: &Value) {
         let expected = step.get("result");
         // The real cluster's controllers may have changed the object between steps.
         before = step.get("before").cloned().or(before);
-        let manager = step_manager(step, api_version, before.as_ref());
+        let manager = manager_for_recorded_step(step, api_version, before.as_ref());
         if step["op"] == "apply" {
             let force = step["force"] == true;
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled = mimic_server_after_apply(before.as_ref(), &found, expected);
-                    assert_managers(&settled, expected, &what);
+                    let settled = expected_with_our_managers(before.as_ref(), &found, expected);
+                    assert_same_managed_fields(&settled, expected, &what);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
                         structure.prune(&mut found);
@@ -124,7 +124,7 @@ fn replay(scenario: &Value) {
                             // The status endpoint ignores `spec`; the API server enforces that, not `apply`.
                             found["spec"] = expected["spec"].clone();
                         }
-                        assert_same(&found, &without_server_metadata(expected), &what);
+                        assert_json_equal(&found, &without_server_metadata(expected), &what);
                     }
                 }
                 (Err(error), None) => {
@@ -149,7 +149,7 @@ fn replay(scenario: &Value) {
 
 /// Returns the `expected` (recorded) object with the `managedFields` of our own result, `found`. Like the real API
 /// server, keeps the timestamps from `before` if the apply changed nothing else.
-fn mimic_server_after_apply(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
+fn expected_with_our_managers(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
@@ -158,9 +158,9 @@ fn mimic_server_after_apply(before: Option<&Value>, found: &Value, expected: &Va
     settled
 }
 
-fn assert_managers(found: &Value, expected: &Value, what: &str) {
+fn assert_same_managed_fields(found: &Value, expected: &Value, what: &str) {
     let entries = |object: &Value| object["metadata"]["managedFields"].clone();
-    assert_same(&entries(found), &entries(expected), what);
+    assert_json_equal(&entries(found), &entries(expected), what);
 }
 
 fn assert_tracked_update(
@@ -179,7 +179,7 @@ fn assert_tracked_update(
         drop_admission_fields(&mut new);
     }
     let found = track_update(before, &new, manager, schema);
-    assert_managers(&found, after, what);
+    assert_same_managed_fields(&found, after, what);
 }
 
 /// Removes the fields that a real API server adds to a new object through admission plugins and IP allocation. The
@@ -211,7 +211,7 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
             let (found, expected) =
                 (without_server_metadata(&found), without_server_metadata(expected));
             // Ignore the defaults that the real server added; patching does not apply defaults.
-            assert_same(&found, &keep_shared_fields(&expected, &found), what);
+            assert_json_equal(&found, &keep_fields_present_in(&expected, &found), what);
         }
         (Err(error), None) => assert_eq!(error.to_string(), step["error"], "{what}"),
         (result, _) => panic!("{what}: {result:?}"),
@@ -219,38 +219,40 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
 }
 
 /// Returns a copy of `object` without the fields, at any depth, that are missing from `like`.
-fn keep_shared_fields(object: &Value, like: &Value) -> Value {
+fn keep_fields_present_in(object: &Value, like: &Value) -> Value {
     match (object, like) {
         (Value::Object(object), Value::Object(like)) => {
             let both = object.iter().filter_map(|(name, value)| {
-                Some((name.clone(), keep_shared_fields(value, like.get(name)?)))
+                Some((name.clone(), keep_fields_present_in(value, like.get(name)?)))
             });
             Value::Object(both.collect())
         }
-        (Value::Array(object), Value::Array(like)) if object.len() == like.len() => {
-            object.iter().zip(like).map(|(object, like)| keep_shared_fields(object, like)).collect()
-        }
+        (Value::Array(object), Value::Array(like)) if object.len() == like.len() => object
+            .iter()
+            .zip(like)
+            .map(|(object, like)| keep_fields_present_in(object, like))
+            .collect(),
         _ => object.clone(),
     }
 }
 
 #[test]
 fn owners_of_custom_resources_are_those_of_a_real_server() {
-    let scenarios: Vec<Value> = serde_json::from_str(CUSTOM_RESOURCES).unwrap();
-    scenarios.iter().for_each(replay);
+    let scenarios: Vec<Value> = serde_json::from_str(RECORDED_CRD_SCENARIOS).unwrap();
+    scenarios.iter().for_each(replay_recorded_scenario);
 }
 
 #[test]
 fn owners_and_patches_of_built_in_kinds_are_those_of_a_real_server() {
-    let scenarios: Vec<Value> = serde_json::from_str(BUILT_INS).unwrap();
-    scenarios.iter().for_each(replay);
+    let scenarios: Vec<Value> = serde_json::from_str(RECORDED_BUILTIN_SCENARIOS).unwrap();
+    scenarios.iter().for_each(replay_recorded_scenario);
 }
 
 fn format_cause(cause: &Value) -> String {
     format!("{}: {}", cause["field"].as_str().unwrap(), cause["message"].as_str().unwrap())
 }
 
-fn object_for_case(case: &Value) -> Value {
+fn validation_case_object(case: &Value) -> Value {
     let mut object = json!({
         "apiVersion": "schema-lab.example.com/v1", "kind": "Check", "metadata": {"name": "x"},
     });
@@ -265,13 +267,13 @@ fn object_for_case(case: &Value) -> Value {
 
 #[test]
 fn validation_defaults_and_pruning_are_those_of_a_real_server() {
-    let recorded: Value = serde_json::from_str(VALIDATION).unwrap();
+    let recorded: Value = serde_json::from_str(RECORDED_VALIDATION_CASES).unwrap();
     let schema = StructuralSchema::from_crd(&recorded["schema"]).unwrap();
     for case in recorded["cases"].as_array().unwrap() {
-        let mut new = object_for_case(case);
+        let mut new = validation_case_object(case);
         let unknown = schema.prune(&mut new);
         schema.apply_defaults(&mut new);
-        let old = case.get("old").map(|spec| object_for_case(&json!({"spec": spec})));
+        let old = case.get("old").map(|spec| validation_case_object(&json!({"spec": spec})));
         let mut found: Vec<String> =
             schema.validate(&new, old.as_ref()).iter().map(ToString::to_string).collect();
         let causes = case["causes"].as_array().into_iter().flatten();
@@ -292,7 +294,7 @@ fn validation_defaults_and_pruning_are_those_of_a_real_server() {
             unknown.iter().map(|path| format!("299 - \"unknown field \\\"{path}\\\"\"")).collect();
         assert_eq!(unknown, warned, "{case}");
         if let Some(expected) = case.get("result") {
-            assert_same(&new["spec"], expected, &case.to_string());
+            assert_json_equal(&new["spec"], expected, &case.to_string());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Overrides libc's `getrandom`, `syscall` and `clock_gettime` to simulate entropy and time.
 //!
-//! Only threads that called [`enable_on_thread`] are affected; all others get the kernel's results.
+//! Only threads that called [`enable_simulation_on_thread`] are affected; all others get the kernel's results.
 //!
 //! The dynamic linker prefers the executable's definition of a symbol to the one in libc.so, so this covers std,
 //! `rand`, `jiff` and everything else that uses libc. That includes `ring`, whose keys and signatures use getrandom
@@ -22,19 +22,19 @@ thread_local! {
 }
 
 /// Turns on simulation for this thread: `getrandom` returns bytes derived from `seed`, and the clocks read `now`.
-pub(super) fn enable_on_thread(seed: u64, now: Duration) {
+pub(super) fn enable_simulation_on_thread(seed: u64, now: Duration) {
     RNG_STATE.set(Some(seed));
     SIMULATED_NOW.set(Some(now));
 }
 
-/// Sets this thread's simulated time. Does nothing unless the thread called [`enable_on_thread`].
+/// Sets this thread's simulated time. Does nothing unless the thread called [`enable_simulation_on_thread`].
 pub(super) fn set_now(now: Duration) {
     if SIMULATED_NOW.get().is_some() {
         SIMULATED_NOW.set(Some(now));
     }
 }
 
-/// Returns the number of `getrandom` calls on this thread since [`enable_on_thread`].
+/// Returns the number of `getrandom` calls on this thread since [`enable_simulation_on_thread`].
 pub(super) fn getrandom_calls() -> u64 {
     GETRANDOM_CALLS.get()
 }
@@ -197,7 +197,7 @@ pub(super) unsafe extern "C" fn clock_gettime(
 
 /// Prevents the linker from discarding the libc overrides as unused.
 #[used]
-static RETAINED_OVERRIDES: (
+static KEEP_LIBC_OVERRIDES_LINKED: (
     unsafe extern "C" fn(*mut libc::c_void, libc::size_t, libc::c_uint) -> libc::ssize_t,
     Syscall,
     unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int,

@@ -29,7 +29,7 @@ pub use crate::compat::determinism::*;
 use crate::{SimNet, SimNetOptions, clock::Clock, trace::Trace};
 
 /// The start time of every simulation, 2026-01-01T00:00:00Z, as an offset from the Unix epoch.
-const EPOCH: Duration = Duration::from_secs(1_767_225_600);
+const SIMULATION_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
 /// The reason that a deterministic simulation cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -103,7 +103,7 @@ pub fn prepare_process() -> Result<(), NotDeterministic> {
 
 /// Returns the kernel's monotonic time, even inside a simulation. Use it only to report how long a run took.
 #[must_use]
-pub fn wall_time() -> Duration {
+pub fn real_monotonic_time() -> Duration {
     interpose::read_kernel_clock()
 }
 
@@ -148,7 +148,7 @@ fn run_on_current_thread<T>(
     options: SimulationOptions,
     body: impl AsyncFnOnce(Simulation) -> T,
 ) -> Result<T, NotDeterministic> {
-    process::init_simulation_thread(options.seed, EPOCH)?;
+    process::init_simulation_thread(options.seed, SIMULATION_EPOCH)?;
     let net = SimNet::new(options.net);
     let runtime = build_runtime(options.seed, &net)?;
     let result = runtime.block_on(run_in_runtime(options, net.clone(), body));
@@ -162,7 +162,7 @@ async fn run_in_runtime<T>(
     net: SimNet,
     body: impl AsyncFnOnce(Simulation) -> T,
 ) -> T {
-    let clock = Clock::starting_at(Timestamp::UNIX_EPOCH + EPOCH);
+    let clock = Clock::starting_at(Timestamp::UNIX_EPOCH + SIMULATION_EPOCH);
     let trace = Trace::new(clock, options.keep_lines);
     net.install(options.seed.stream("net"), trace.clone());
     body(Simulation { seed: options.seed, net, clock, trace }).await
@@ -177,8 +177,8 @@ fn build_runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> 
         .rng_seed(RngSeed::from_bytes(&seed.derive("tokio").0.to_le_bytes()))
         // A panic in a spawned task would otherwise end only that task, and the run would go on.
         .unhandled_panic(UnhandledPanic::ShutdownRuntime);
-    let start = process::RuntimeStart::now();
-    net.add_task_hooks(&mut builder, move || start.sync_with_tokio(EPOCH));
+    let start = process::RuntimeStartInstant::now();
+    net.add_task_hooks(&mut builder, move || start.sync_with_tokio(SIMULATION_EPOCH));
     builder.build().map_err(NotDeterministic::Thread)
 }
 

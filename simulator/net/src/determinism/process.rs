@@ -36,12 +36,12 @@ impl ahash::random_state::RandomSource for AhashSource {
 }
 
 pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
-    static WAS_SEEDED: OnceLock<bool> = OnceLock::new();
-    let in_time = WAS_SEEDED.get_or_init(|| {
+    static IS_AHASH_SEEDED: OnceLock<bool> = OnceLock::new();
+    let in_time = IS_AHASH_SEEDED.get_or_init(|| {
         let set = ahash::random_state::set_random_source(AhashSource).is_ok();
         // The first `RandomState` initializes ahash's process-wide keys, so create it with fixed entropy.
         let sealed = thread::spawn(|| {
-            interpose::enable_on_thread(0, Duration::ZERO);
+            interpose::enable_simulation_on_thread(0, Duration::ZERO);
             let _sealed = ahash::RandomState::new();
         });
         set && sealed.join().is_ok()
@@ -53,7 +53,7 @@ pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
 /// only the first simulation would spend random numbers on `init`, and would differ from later runs of the same seed.
 pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     let alone = || {
-        interpose::enable_on_thread(0, Duration::ZERO);
+        interpose::enable_simulation_on_thread(0, Duration::ZERO);
         NEXT_AHASH_SEED.set(Some(0));
         init()
     };
@@ -67,7 +67,7 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
     if cfg!(not(tokio_unstable)) {
         return Err(NotDeterministic::TokioUnstable);
     }
-    interpose::enable_on_thread(seed.derive("entropy").0, epoch);
+    interpose::enable_simulation_on_thread(seed.derive("entropy").0, epoch);
     NEXT_AHASH_SEED.set(Some(0));
     fastrand::seed(seed.derive("fastrand").0);
     let before = interpose::getrandom_calls();
@@ -86,10 +86,10 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
 /// The tokio `Instant` at which the simulation's runtime was created.
 #[cfg(tokio_unstable)]
 #[derive(Clone, Copy)]
-pub(super) struct RuntimeStart(tokio::time::Instant);
+pub(super) struct RuntimeStartInstant(tokio::time::Instant);
 
 #[cfg(tokio_unstable)]
-impl RuntimeStart {
+impl RuntimeStartInstant {
     pub(super) fn now() -> Self {
         Self(tokio::time::Instant::now())
     }

@@ -20,17 +20,17 @@ use tokio::{
     sync::watch,
 };
 
-use super::{BoxFuture, Death, HostId, Listener, Net, Stream, hosts::Hosts};
+use super::{BoxFuture, HostId, KillMode, Listener, Net, Stream, hosts::Hosts};
 use crate::trace::Trace;
 use socket::{LoopbackListener, SocketRegistry};
 
 /// A network of hosts on this machine's loopback addresses. Clones share the same network.
 #[derive(Clone)]
 pub struct LoopbackNet {
-    shared: Arc<Shared>,
+    shared: Arc<LoopbackNetState>,
 }
 
-struct Shared {
+struct LoopbackNetState {
     hosts: Hosts,
     links: SocketRegistry,
     faults: watch::Sender<NetworkFaults>,
@@ -54,7 +54,7 @@ impl LoopbackNet {
     ///
     /// # Panics
     /// If called outside a tokio runtime.
-    pub fn on_free_range(trace: Trace) -> io::Result<Self> {
+    pub fn with_free_address_range(trace: Trace) -> io::Result<Self> {
         let claimed = (16..=250).find_map(|range| {
             let claim = UdpSocket::bind((Ipv4Addr::new(127, range, 255, 254), 20_379)).ok()?;
             Some((range, claim))
@@ -81,7 +81,7 @@ impl LoopbackNet {
         claim: Option<UdpSocket>,
         trace: Trace,
     ) -> Self {
-        let shared = Shared {
+        let shared = LoopbackNetState {
             hosts: Hosts::new(addresses),
             links: SocketRegistry::default(),
             faults: watch::Sender::default(),
@@ -112,8 +112,8 @@ impl Net for LoopbackNet {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        self.kill(host, Death::Process);
-        self.shared.faults.send_modify(|faults| faults.clear_host(host));
+        self.kill(host, KillMode::Process);
+        self.shared.faults.send_modify(|faults| faults.clear_faults_of_host(host));
         self.shared.hosts.remove(host);
         let (name, ip) = (self.shared.hosts.name(host), self.ip(host));
         self.record_trace(format_args!("removed host {name} and released address {ip}"));
@@ -163,11 +163,11 @@ impl Net for LoopbackNet {
         self.shared.hosts.register_task(host, self.shared.runtime.spawn(root).abort_handle());
     }
 
-    fn kill(&self, host: HostId, death: Death) {
+    fn kill(&self, host: HostId, death: KillMode) {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        if death == Death::Node {
+        if death == KillMode::Node {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
             self.shared.links.stop_reads_from(host);
         }
@@ -199,7 +199,7 @@ impl Net for LoopbackNet {
 
     fn is_whole(&self) -> bool {
         let faults = self.shared.faults.borrow();
-        faults.cut.is_empty() && faults.lost.is_empty() && !self.shared.hosts.any_paused()
+        faults.cut.is_empty() && faults.lost.is_empty() && !self.shared.hosts.is_any_host_paused()
     }
 }
 
@@ -212,7 +212,7 @@ async fn connect_from(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-impl Shared {
+impl LoopbackNetState {
     fn host_by_ip(&self, ip: IpAddr) -> Option<HostId> {
         match ip {
             IpAddr::V4(ip) => self.hosts.host_by_ip(ip),
@@ -245,7 +245,7 @@ impl NetworkFaults {
         self.cut.contains(&(from, to)) || self.lost.contains(&from) || self.lost.contains(&to)
     }
 
-    fn clear_host(&mut self, host: HostId) {
+    fn clear_faults_of_host(&mut self, host: HostId) {
         self.cut.retain(|(from, to)| *from != host && *to != host);
         self.lost.remove(&host);
     }

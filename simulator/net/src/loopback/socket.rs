@@ -20,10 +20,10 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use super::Shared;
+use super::LoopbackNetState;
 use crate::{
     AcceptFuture, HostId, Listener, Stream,
-    hosts::{Boot, RunState},
+    hosts::{Boot, HostRunState},
 };
 
 #[derive(Default)]
@@ -92,7 +92,7 @@ impl AbruptClose for TcpListener {
 }
 
 struct TrackedSocket<T> {
-    shared: Arc<Shared>,
+    shared: Arc<LoopbackNetState>,
     boot: Boot,
     peer: Option<HostId>,
     /// The socket, or `None` after a fault has closed it.
@@ -102,7 +102,7 @@ struct TrackedSocket<T> {
 }
 
 impl<T: AbruptClose + 'static> TrackedSocket<T> {
-    fn new(shared: Arc<Shared>, boot: Boot, peer: Option<HostId>, inner: T) -> Arc<Self> {
+    fn new(shared: Arc<LoopbackNetState>, boot: Boot, peer: Option<HostId>, inner: T) -> Arc<Self> {
         let open = Arc::new(Self {
             shared: Arc::clone(&shared),
             boot,
@@ -124,9 +124,9 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
         action: impl FnOnce(&mut T, &mut Context<'_>) -> Poll<io::Result<R>>,
     ) -> Poll<io::Result<R>> {
         match self.shared.hosts.run_state(self.boot, context) {
-            RunState::Open => {}
-            RunState::Paused => return Poll::Pending,
-            RunState::Dead => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+            HostRunState::Open => {}
+            HostRunState::Paused => return Poll::Pending,
+            HostRunState::Dead => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         }
         let result = match self.inner.lock().as_mut() {
             Some(inner) => action(inner, context),
@@ -181,7 +181,7 @@ pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 
 /// Wraps a TCP stream so that faults on its host affect it. `peer` is `None` if the other end is not on this network.
 pub(super) fn wrap_stream(
-    shared: Arc<Shared>,
+    shared: Arc<LoopbackNetState>,
     boot: Boot,
     peer: Option<HostId>,
     stream: TcpStream,
@@ -242,7 +242,7 @@ impl AsyncWrite for LoopbackStream {
 pub(super) struct LoopbackListener(Arc<TrackedSocket<TcpListener>>);
 
 impl LoopbackListener {
-    pub(super) fn new(shared: Arc<Shared>, boot: Boot, listener: TcpListener) -> Self {
+    pub(super) fn new(shared: Arc<LoopbackNetState>, boot: Boot, listener: TcpListener) -> Self {
         Self(TrackedSocket::new(shared, boot, None, listener))
     }
 }

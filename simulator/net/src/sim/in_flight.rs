@@ -12,20 +12,20 @@ use std::{
 
 use turmoil_net::{Packet, TcpSegment, Transport};
 
-use super::tcp_workarounds::{Connection, sender_connection};
+use super::tcp_workarounds::{ConnectionAddrs, source_and_destination};
 
 /// The maximum unacknowledged bytes per connection. turmoil-net has no window scaling.
 const MAX_WINDOW_BYTES: u32 = u16::MAX as u32;
 
 /// The TCP sender's state: the sequence number that the peer has acknowledged, and the next one to be sent.
 #[derive(Clone, Copy)]
-struct SendSequence {
+struct TcpSendProgress {
     acknowledged: u32,
     next: u32,
 }
 
 #[derive(Default)]
-pub(super) struct InFlightTracker(HashMap<Connection, SendSequence, ahash::RandomState>);
+pub(super) struct InFlightTracker(HashMap<ConnectionAddrs, TcpSendProgress, ahash::RandomState>);
 
 impl InFlightTracker {
     pub(super) fn on_send(&mut self, packet: &Packet) {
@@ -35,14 +35,14 @@ impl InFlightTracker {
         }
         let length = u32::try_from(segment.payload.len()).unwrap_or(MAX_WINDOW_BYTES);
         let next = segment.seq.wrapping_add(length);
-        let fresh = SendSequence { acknowledged: segment.seq, next };
-        self.0.entry(sender_connection(packet, segment)).or_insert(fresh).next = next;
+        let fresh = TcpSendProgress { acknowledged: segment.seq, next };
+        self.0.entry(source_and_destination(packet, segment)).or_insert(fresh).next = next;
     }
 
     /// Records an arriving packet. Returns `false` if no reply can follow: it is a pure ACK that unblocks no sender.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
-        let (peer, local) = sender_connection(packet, segment);
+        let (peer, local) = source_and_destination(packet, segment);
         let waited = segment.flags.ack
             && self.0.get_mut(&(local, peer)).is_some_and(|sent| {
                 let waited = sent.next.wrapping_sub(sent.acknowledged) >= MAX_WINDOW_BYTES;
@@ -52,11 +52,11 @@ impl InFlightTracker {
         waited || !is_pure_ack(segment)
     }
 
-    pub(super) fn clear_host(&mut self, ip: IpAddr) {
+    pub(super) fn forget_host_connections(&mut self, ip: IpAddr) {
         self.0.retain(|(local, peer), _| local.ip() != ip && peer.ip() != ip);
     }
 
-    pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
+    pub(super) fn forget_dead_connections(&mut self, live: &BTreeSet<ConnectionAddrs>) {
         self.0.retain(|connection, _| live.contains(connection));
     }
 }

@@ -22,7 +22,7 @@ fn has_no_latency(packet: &Packet) -> bool {
 }
 
 /// A (source, destination) address pair.
-type Direction = (IpAddr, IpAddr);
+type SourceAndDestination = (IpAddr, IpAddr);
 
 /// The range of one-way packet latency, sampled uniformly.
 #[derive(Clone, Copy, Debug)]
@@ -43,9 +43,9 @@ pub(super) struct Links {
     random: SmallRng,
     in_flight: BTreeMap<(Instant, u64), Packet>,
     sent: u64,
-    latest: BTreeMap<Direction, Instant>,
-    extra_latency: BTreeMap<Direction, Duration>,
-    cut: BTreeMap<Direction, Vec<(Instant, Packet)>>,
+    latest: BTreeMap<SourceAndDestination, Instant>,
+    extra_latency: BTreeMap<SourceAndDestination, Duration>,
+    cut: BTreeMap<SourceAndDestination, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
     /// The addresses of hosts whose machine is down. Each is also in `silent`, so packets to and from it are dropped.
@@ -154,13 +154,13 @@ impl Links {
         }
     }
 
-    /// Drops all packets to and from `ip` until [`Links::bring_up`].
-    pub(super) fn take_down(&mut self, ip: IpAddr) {
+    /// Drops all packets to and from `ip` until [`Links::mark_host_up`].
+    pub(super) fn mark_host_down(&mut self, ip: IpAddr) {
         self.silent.insert(ip);
         self.lost.insert(ip);
     }
 
-    pub(super) fn bring_up(&mut self, ip: IpAddr) {
+    pub(super) fn mark_host_up(&mut self, ip: IpAddr) {
         self.silent.remove(&ip);
         self.lost.remove(&ip);
     }
@@ -181,7 +181,7 @@ impl Links {
 
     /// Makes `ip` unreachable and clears its faults, when its host is removed. Packets already sent from `ip` arrive.
     pub(super) fn release_address(&mut self, ip: IpAddr) {
-        let concerns = |(from, to): &Direction| *from == ip || *to == ip;
+        let concerns = |(from, to): &SourceAndDestination| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));
         self.extra_latency.retain(|direction, _| !concerns(direction));
         self.retransmission.clear_host(ip);
@@ -275,7 +275,7 @@ mod tests {
         let (mut links, start) = (links(latency_millis(1, 1)), Instant::now());
         links.send(start, packet(A, B, 1));
         links.send(start, packet(B, A, 2));
-        links.take_down(B);
+        links.mark_host_down(B);
         links.send(start, packet(B, A, 3));
         let arrived = arrivals(&mut links, start + Duration::from_secs(1));
         assert_eq!(arrived, [2], "a packet sent before the host went down still arrives");
@@ -297,7 +297,7 @@ mod tests {
         links.partition(A, B);
         links.send(start, packet(A, B, 1));
         links.release_address(B);
-        links.bring_up(B);
+        links.mark_host_up(B);
         links.send(start, packet(A, B, 2));
         assert_eq!(arrivals(&mut links, start + Duration::from_secs(1)), [2]);
     }

@@ -32,11 +32,11 @@ pub use links::Latency;
 
 use self::{
     links::Links,
-    pump::{PacketPump, PumpWaker},
+    pump::{PacketForwardingTask, PacketForwardingWaker},
     switch::{KernelId, Switch},
 };
 use super::{
-    BoxFuture, ConnectionFilter, Death, GIGABIT_BYTES_PER_SEC, HostId, Listener, Net, Stream,
+    BoxFuture, ConnectionFilter, GIGABIT_BYTES_PER_SEC, HostId, KillMode, Listener, Net, Stream,
     hosts::{Boot, Hosts},
 };
 use crate::trace::Trace;
@@ -59,16 +59,16 @@ impl Default for SimNetOptions {
 /// A simulated network. Clones share the same network.
 #[derive(Clone)]
 pub struct SimNet {
-    shared: Arc<Shared>,
+    shared: Arc<SimNetState>,
     options: SimNetOptions,
 }
 
-struct Shared {
+struct SimNetState {
     hosts: Hosts,
     tracker: TaskTracker,
     /// The switch, or `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
     switch: Mutex<Option<Switch>>,
-    wake: PumpWaker,
+    wake: PacketForwardingWaker,
     trace: Mutex<Option<Trace>>,
     bandwidth: AtomicU64,
     at_rest: AtomicBool,
@@ -92,11 +92,11 @@ impl SimNet {
     /// Creates a network. Call [`SimNet::install`] before using it.
     #[must_use]
     pub fn new(options: SimNetOptions) -> Self {
-        let shared = Shared {
+        let shared = SimNetState {
             hosts: Hosts::new(host_addresses(options)),
             tracker: TaskTracker::default(),
             switch: Mutex::new(None),
-            wake: PumpWaker::default(),
+            wake: PacketForwardingWaker::default(),
             trace: Mutex::new(None),
             bandwidth: AtomicU64::new(GIGABIT_BYTES_PER_SEC),
             at_rest: AtomicBool::new(false),
@@ -128,7 +128,7 @@ impl SimNet {
         let links = Links::new(self.options.latency, random);
         *self.shared.switch.lock() = Some(Switch::install(host_addresses(self.options), links));
         *self.shared.trace.lock() = Some(trace);
-        tokio::spawn(PacketPump::new(Arc::clone(&self.shared)));
+        tokio::spawn(PacketForwardingTask::new(Arc::clone(&self.shared)));
     }
 
     /// Shuts the network down. Call it on the thread that installed it, after dropping the runtime.
@@ -138,16 +138,16 @@ impl SimNet {
 
     /// Counts the tasks on `host` that have not ended, including leaked tasks from before the host was last killed.
     #[must_use]
-    pub fn live_tasks(&self, host: HostId) -> usize {
+    pub fn live_task_count(&self, host: HostId) -> usize {
         self.shared.tracker.live_task_count(host)
     }
 
     /// Finds leaked tasks: those still alive although their host was killed. A task that was just aborted also counts,
     /// until the runtime has run again and dropped it.
     #[must_use]
-    pub fn leftovers(&self) -> Vec<LeakedTasks> {
+    pub fn leaked_tasks(&self) -> Vec<LeakedTasks> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
-        for boot in self.shared.tracker.live_task_boots() {
+        for boot in self.shared.tracker.boots_of_live_tasks() {
             if self.shared.hosts.current_boot(boot.host) != boot {
                 *count.entry(boot.host).or_default() += 1;
             }
@@ -158,7 +158,7 @@ impl SimNet {
 
     /// Returns the number of packets sent so far.
     #[must_use]
-    pub fn packets(&self) -> u64 {
+    pub fn packet_count(&self) -> u64 {
         self.shared.with_switch(|switch| switch.links.packets_sent())
     }
 
@@ -210,7 +210,7 @@ impl SimNet {
             _ => self.shared.hosts.current_boot(host),
         };
         let ip = self.shared.hosts.ip(host);
-        (self.shared.with_switch(|switch| switch.kernel(ip)), boot)
+        (self.shared.with_switch(|switch| switch.kernel_id_for_ip(ip)), boot)
     }
 }
 
@@ -218,7 +218,7 @@ impl Net for SimNet {
     fn add_host(&self, name: &str) -> io::Result<HostId> {
         let host = self.shared.hosts.add(name)?;
         let ip = self.ip(host);
-        self.shared.with_switch(|switch| switch.links.bring_up(ip));
+        self.shared.with_switch(|switch| switch.links.mark_host_up(ip));
         self.shared.record_trace(format_args!("added host {name} with address {ip}"));
         Ok(host)
     }
@@ -227,7 +227,7 @@ impl Net for SimNet {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        self.kill(host, Death::Process);
+        self.kill(host, KillMode::Process);
         let ip = self.ip(host);
         self.shared.with_switch(|switch| switch.links.release_address(ip));
         self.shared.hosts.remove(host);
@@ -265,14 +265,14 @@ impl Net for SimNet {
             return;
         }
         let ip = self.ip(host);
-        self.shared.with_switch(|switch| switch.links.bring_up(ip));
+        self.shared.with_switch(|switch| switch.links.mark_host_up(ip));
         let boot = self.shared.hosts.current_boot(host);
         let root = self.shared.hosts.wrap_task(boot, task);
         let handle = self.shared.tracker.with_boot(boot, || tokio::spawn(root).abort_handle());
         self.shared.hosts.register_task(host, handle);
     }
 
-    fn kill(&self, host: HostId, death: Death) {
+    fn kill(&self, host: HostId, death: KillMode) {
         if self.shared.hosts.is_removed(host) {
             return;
         }
@@ -322,11 +322,11 @@ impl Net for SimNet {
 
     fn is_whole(&self) -> bool {
         self.shared.with_switch(|switch| switch.links.is_fault_free())
-            && !self.shared.hosts.any_paused()
+            && !self.shared.hosts.is_any_host_paused()
     }
 }
 
-impl Shared {
+impl SimNetState {
     fn is_installed(&self) -> bool {
         self.switch.lock().is_some()
     }

@@ -14,16 +14,16 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::Shared;
+use super::SimNetState;
 
 /// Wakes the task that moves packets between hosts. Other ready tasks run first, so their writes are sent in one batch.
 #[derive(Default)]
-pub(super) struct PumpWaker {
+pub(super) struct PacketForwardingWaker {
     set: AtomicBool,
     pump: Mutex<Option<Waker>>,
 }
 
-impl PumpWaker {
+impl PacketForwardingWaker {
     pub(super) fn notify(&self) {
         if !self.set.swap(true, Ordering::Relaxed)
             && let Some(waker) = self.pump.lock().take()
@@ -33,15 +33,15 @@ impl PumpWaker {
     }
 }
 
-pub(super) struct PacketPump {
-    shared: Arc<Shared>,
+pub(super) struct PacketForwardingTask {
+    shared: Arc<SimNetState>,
     arrival: Pin<Box<Sleep>>,
     /// Whether packet forwarding has already yielded once, to let tasks read the packets that were just delivered.
     waited: bool,
 }
 
-impl PacketPump {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+impl PacketForwardingTask {
+    pub(super) fn new(shared: Arc<SimNetState>) -> Self {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
@@ -50,7 +50,7 @@ impl PacketPump {
     fn move_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {
-            let delivered = switch.deliver_arrived(now);
+            let delivered = switch.deliver_due_packets(now);
             if delivered && !self.waited {
                 self.waited = true;
                 return None;
@@ -74,7 +74,7 @@ enum NextWakeup {
     Never,
 }
 
-impl Future for PacketPump {
+impl Future for PacketForwardingTask {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {

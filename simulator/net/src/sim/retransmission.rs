@@ -10,7 +10,7 @@ use turmoil_net::{Packet, Transport};
 
 use super::{
     in_flight::is_pure_ack,
-    tcp_workarounds::{Connection, sender_connection},
+    tcp_workarounds::{ConnectionAddrs, source_and_destination},
 };
 
 /// The initial retransmission timeout of an established connection (Linux's `TCP_RTO_MIN`).
@@ -22,7 +22,7 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 
 /// The time of the next TCP retransmission for each stalled connection, keyed by (sender, receiver) address.
 #[derive(Default)]
-pub(super) struct RetransmitTimers(BTreeMap<Connection, Instant>);
+pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
     /// Returns when TCP retransmits `packet`, which a partition blocked from time `lost` until `now`. The packet's
@@ -38,7 +38,7 @@ impl RetransmitTimers {
             return None;
         }
         let first = if segment.flags.syn { INITIAL_SYN_RTO } else { MIN_RTO };
-        let end = sender_connection(packet, segment);
+        let end = source_and_destination(packet, segment);
         Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(lost, first, now)))
     }
 
@@ -49,7 +49,7 @@ impl RetransmitTimers {
         }
         match &packet.payload {
             Transport::Tcp(segment) if !is_pure_ack(segment) => {
-                self.0.get(&sender_connection(packet, segment)).copied()
+                self.0.get(&source_and_destination(packet, segment)).copied()
             }
             _ => None,
         }
@@ -64,7 +64,7 @@ impl RetransmitTimers {
     }
 
     pub(super) fn clear_host(&mut self, ip: IpAddr) {
-        let concerns = |(local, peer): &Connection| local.ip() == ip || peer.ip() == ip;
+        let concerns = |(local, peer): &ConnectionAddrs| local.ip() == ip || peer.ip() == ip;
         self.0.retain(|end, _| !concerns(end));
     }
 }

@@ -15,15 +15,15 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 
-use super::{Shared, switch::KernelId};
+use super::{SimNetState, switch::KernelId};
 use crate::{
     AcceptFuture, Listener, Stream,
-    hosts::{Boot, RunState},
+    hosts::{Boot, HostRunState},
 };
 
 /// A turmoil-net socket, or a future that is connecting one, together with the simulated kernel that owns it.
 pub(super) struct KernelSocket<S> {
-    shared: Arc<Shared>,
+    shared: Arc<SimNetState>,
     kernel: KernelId,
     boot: Boot,
     /// The wrapped socket. It is `None` only during `Drop`.
@@ -31,21 +31,21 @@ pub(super) struct KernelSocket<S> {
 }
 
 impl<S> KernelSocket<S> {
-    pub(super) fn new(shared: Arc<Shared>, kernel: KernelId, boot: Boot, inner: S) -> Self {
+    pub(super) fn new(shared: Arc<SimNetState>, kernel: KernelId, boot: Boot, inner: S) -> Self {
         Self { shared, kernel, boot, inner: Some(inner) }
     }
 
-    fn enter_kernel(&mut self) -> &mut S {
+    fn select_kernel_and_get_socket(&mut self) -> &mut S {
         turmoil_net::set_current(self.kernel);
         self.inner.as_mut().expect("`inner` is None only during Drop")
     }
 
     /// Returns `Pending` while the host is paused, and an error once it was killed.
-    fn poll_runnable(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_host_running(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         match self.shared.hosts.run_state(self.boot, context) {
-            RunState::Open => Poll::Ready(Ok(())),
-            RunState::Paused => Poll::Pending,
-            RunState::Dead => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+            HostRunState::Open => Poll::Ready(Ok(())),
+            HostRunState::Paused => Poll::Pending,
+            HostRunState::Dead => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         }
     }
 }
@@ -65,13 +65,13 @@ impl<S> Drop for KernelSocket<S> {
     }
 }
 
-impl Shared {
+impl SimNetState {
     /// Polls until a task of `boot` (one run of a host) may open a socket. Pending while the host is paused. Pending
     /// forever once the host is killed, because an error could make a leaked task retry in a busy loop.
-    fn poll_can_open(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
+    fn poll_may_open_socket(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
-            RunState::Open => Poll::Ready(()),
-            RunState::Paused | RunState::Dead => Poll::Pending,
+            HostRunState::Open => Poll::Ready(()),
+            HostRunState::Paused | HostRunState::Dead => Poll::Pending,
         }
     }
 }
@@ -79,7 +79,7 @@ impl Shared {
 type DialFuture = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
 pub(super) async fn dial(
-    shared: Arc<Shared>,
+    shared: Arc<SimNetState>,
     kernel: KernelId,
     boot: Boot,
     to: SocketAddr,
@@ -87,8 +87,8 @@ pub(super) async fn dial(
     let future: DialFuture = Box::pin(TcpStream::connect(to));
     let mut dial = KernelSocket::new(Arc::clone(&shared), kernel, boot, future);
     let stream = poll_fn(|context| {
-        ready!(shared.poll_can_open(boot, context));
-        let result = dial.enter_kernel().as_mut().poll(context);
+        ready!(shared.poll_may_open_socket(boot, context));
+        let result = dial.select_kernel_and_get_socket().as_mut().poll(context);
         shared.wake_pump();
         result
     })
@@ -98,12 +98,12 @@ pub(super) async fn dial(
 
 /// Opens a simulated TCP listener on `0.0.0.0:port` in `kernel`. The socket belongs to `boot` (one run of a host).
 pub(super) async fn bind(
-    shared: Arc<Shared>,
+    shared: Arc<SimNetState>,
     kernel: KernelId,
     boot: Boot,
     port: u16,
 ) -> io::Result<Box<dyn Listener>> {
-    poll_fn(|context| shared.poll_can_open(boot, context)).await;
+    poll_fn(|context| shared.poll_may_open_socket(boot, context)).await;
     turmoil_net::set_current(kernel);
     // turmoil-net binds without yielding, so no other task can switch the current kernel in between.
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.map_err(|error| {
@@ -119,8 +119,8 @@ impl Listener for SimListener {
         let socket = &mut self.0;
         Box::pin(async move {
             let (stream, peer) = poll_fn(|context| {
-                ready!(socket.poll_runnable(context))?;
-                socket.enter_kernel().poll_accept(context)
+                ready!(socket.poll_host_running(context))?;
+                socket.select_kernel_and_get_socket().poll_accept(context)
             })
             .await?;
             let pinned =
@@ -138,9 +138,9 @@ impl AsyncRead for SimStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.0.poll_runnable(context))?;
+        ready!(self.0.poll_host_running(context))?;
         let before = buffer.filled().len();
-        let result = Pin::new(self.0.enter_kernel()).poll_read(context, buffer);
+        let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_read(context, buffer);
         // Only a read this large can make the kernel announce a larger window.
         if buffer.filled().len() - before >= 32 << 10 {
             self.0.shared.wake_pump();
@@ -155,8 +155,8 @@ impl AsyncWrite for SimStream {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.0.poll_runnable(context))?;
-        let result = Pin::new(self.0.enter_kernel()).poll_write(context, buffer);
+        ready!(self.0.poll_host_running(context))?;
+        let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_write(context, buffer);
         self.0.shared.wake_pump();
         result
     }
@@ -166,8 +166,8 @@ impl AsyncWrite for SimStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.0.poll_runnable(context))?;
-        let result = Pin::new(self.0.enter_kernel()).poll_shutdown(context);
+        ready!(self.0.poll_host_running(context))?;
+        let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_shutdown(context);
         self.0.shared.wake_pump();
         result
     }
@@ -178,7 +178,7 @@ impl Drop for SimStream {
         if !self.0.shared.is_installed() {
             return;
         }
-        let socket = self.0.enter_kernel();
+        let socket = self.0.select_kernel_and_get_socket();
         if let (Ok(local), Ok(peer)) = (socket.local_addr(), socket.peer_addr()) {
             self.0.shared.on_socket_closed((local, peer));
         }

@@ -13,9 +13,9 @@ use turmoil_net::{EnterGuard, KernelConfig, NetstatEntry, NetstatState, Packet, 
 use super::{
     in_flight::InFlightTracker,
     links::Links,
-    tcp_workarounds::{ArrivalAction, Connection, TcpWorkarounds, reset_packet},
+    tcp_workarounds::{ConnectionAddrs, PacketArrivalAction, TcpWorkarounds, tcp_rst_packet},
 };
-use crate::Death;
+use crate::KillMode;
 
 /// turmoil-net's ID for the simulated kernel of one address.
 pub(super) type KernelId = turmoil_net::HostId;
@@ -57,12 +57,12 @@ impl Switch {
         }
     }
 
-    pub(super) fn kernel(&self, ip: Ipv4Addr) -> KernelId {
+    pub(super) fn kernel_id_for_ip(&self, ip: Ipv4Addr) -> KernelId {
         *self.kernels.get(&ip).expect("every host address has a kernel")
     }
 
     /// Delivers the packets that are due by `now`. Returns whether any kernel may send something in response.
-    pub(super) fn deliver_arrived(&mut self, now: Instant) -> bool {
+    pub(super) fn deliver_due_packets(&mut self, now: Instant) -> bool {
         let mut may_respond = false;
         while let Some(packet) = self.links.pop_arrived(now) {
             may_respond |= self.flow.on_arrival(&packet);
@@ -78,13 +78,13 @@ impl Switch {
             self.flow.on_send(&packet);
             self.links.send(now, packet);
         }
-        self.workarounds.on_flush();
+        self.workarounds.on_all_packets_sent();
     }
 
     /// Delivers and forwards packets until no more are due at `now`.
     fn flush_packets(&mut self, now: Instant) {
         loop {
-            self.deliver_arrived(now);
+            self.deliver_due_packets(now);
             self.forward_outgoing(now);
             if self.links.next_arrival().is_none_or(|at| at > now) {
                 return;
@@ -93,34 +93,34 @@ impl Switch {
     }
 
     fn deliver(&mut self, now: Instant, packet: Packet) {
-        if self.workarounds.is_early_reset(&packet) {
+        if self.workarounds.is_reset_before_syn_ack(&packet) {
             self.forward_outgoing(now);
         }
         match self.workarounds.on_arrival(&packet) {
-            ArrivalAction::Deliver => {}
-            ArrivalAction::AckFirst(acknowledgement) => self.guard.deliver(acknowledgement),
-            ArrivalAction::ResetBoth((local, peer)) => {
-                self.links.send(now, reset_packet(local, peer));
-                return self.guard.deliver(reset_packet(peer, local));
+            PacketArrivalAction::Deliver => {}
+            PacketArrivalAction::AckFirst(acknowledgement) => self.guard.deliver(acknowledgement),
+            PacketArrivalAction::ResetBoth((local, peer)) => {
+                self.links.send(now, tcp_rst_packet(local, peer));
+                return self.guard.deliver(tcp_rst_packet(peer, local));
             }
         }
         self.guard.deliver(packet);
     }
 
-    pub(super) fn on_socket_closed(&mut self, connection: Connection) {
+    pub(super) fn on_socket_closed(&mut self, connection: ConnectionAddrs) {
         if self.workarounds.on_close(connection) {
             let live = self.kernels.keys().flat_map(|ip| connections(*ip)).collect();
-            self.workarounds.prune(&live);
-            self.flow.prune(&live);
+            self.workarounds.forget_dead_connections(&live);
+            self.flow.forget_dead_connections(&live);
         }
     }
 
-    /// Resets all connections of the killed host at `ip`. With [`Death::Process`], each peer receives a RST after the
-    /// usual latency. With [`Death::Node`], the peers receive nothing.
-    pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, death: Death) {
+    /// Resets all connections of the killed host at `ip`. With [`KillMode::Process`], each peer receives a RST after the
+    /// usual latency. With [`KillMode::Node`], the peers receive nothing.
+    pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, death: KillMode) {
         self.flush_packets(now);
-        if death == Death::Node {
-            self.links.take_down(IpAddr::V4(ip));
+        if death == KillMode::Node {
+            self.links.mark_host_down(IpAddr::V4(ip));
         }
         for entry in tcp_sockets(ip) {
             let Some(peer) = entry.peer else { continue };
@@ -128,22 +128,22 @@ impl Switch {
             if self.workarounds.is_half_open(&(entry.local, peer)) {
                 continue;
             }
-            self.guard.deliver(reset_packet(peer, entry.local));
+            self.guard.deliver(tcp_rst_packet(peer, entry.local));
             // Do not reset a connection that the process already closed: a RST would discard data that the peer has not
             // read yet.
             if !has_sent_fin(&entry) {
-                self.links.send(now, reset_packet(entry.local, peer));
+                self.links.send(now, tcp_rst_packet(entry.local, peer));
             }
         }
         self.workarounds.clear_host(IpAddr::V4(ip));
-        self.flow.clear_host(IpAddr::V4(ip));
+        self.flow.forget_host_connections(IpAddr::V4(ip));
         // Let the kernel release the connections that were already closed.
         self.flush_packets(now);
     }
 }
 
 /// Returns the TCP connections of the kernel at `ip`, in order of creation.
-pub(super) fn connections(ip: Ipv4Addr) -> Vec<Connection> {
+pub(super) fn connections(ip: Ipv4Addr) -> Vec<ConnectionAddrs> {
     tcp_sockets(ip).filter_map(|entry| Some((entry.local, entry.peer?))).collect()
 }
 

@@ -61,7 +61,7 @@ impl TaskTracker {
     }
 
     /// Returns the [`Boot`] that each live task belongs to, in no particular order.
-    pub(super) fn live_task_boots(&self) -> Vec<Boot> {
+    pub(super) fn boots_of_live_tasks(&self) -> Vec<Boot> {
         self.0.lock().tasks.values().copied().collect()
     }
 

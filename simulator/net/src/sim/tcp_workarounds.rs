@@ -10,14 +10,14 @@ use std::{
 use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
 /// One end of a TCP connection, as (local address, peer address).
-pub(super) type Connection = (SocketAddr, SocketAddr);
+pub(super) type ConnectionAddrs = (SocketAddr, SocketAddr);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum ArrivalAction {
+pub(super) enum PacketArrivalAction {
     Deliver,
     /// The packet carries data for a closed socket, so reset both ends of the connection, as Linux does. Without this,
     /// turmoil-net would acknowledge and discard the data, and the sender would never see an error.
-    ResetBoth(Connection),
+    ResetBoth(ConnectionAddrs),
     /// The arriving packet resets a half-open connection, for which turmoil-net would leak the port. To avoid the leak,
     /// first deliver this ACK, which completes the handshake. The listener then accepts a connection that fails.
     AckFirst(Packet),
@@ -25,72 +25,73 @@ pub(super) enum ArrivalAction {
 
 #[derive(Default)]
 pub(super) struct TcpWorkarounds {
-    closed: BTreeSet<Connection>,
+    closed: BTreeSet<ConnectionAddrs>,
     prune_at: usize,
     /// The connections whose local end has received a SYN but has not yet sent a SYN-ACK.
-    unanswered: BTreeSet<Connection>,
+    unanswered: BTreeSet<ConnectionAddrs>,
     /// Maps each connection that has sent a SYN-ACK to the acknowledgment number that will complete its handshake.
-    handshakes: BTreeMap<Connection, u32>,
+    handshakes: BTreeMap<ConnectionAddrs, u32>,
 }
 
 impl TcpWorkarounds {
     pub(super) fn on_send(&mut self, packet: &Packet) {
         let Transport::Tcp(segment) = &packet.payload else { return };
         if segment.flags.syn && segment.flags.ack {
-            self.handshakes.insert(sender_connection(packet, segment), segment.seq.wrapping_add(1));
+            self.handshakes
+                .insert(source_and_destination(packet, segment), segment.seq.wrapping_add(1));
         }
     }
 
-    pub(super) fn on_arrival(&mut self, packet: &Packet) -> ArrivalAction {
-        let Transport::Tcp(segment) = &packet.payload else { return ArrivalAction::Deliver };
-        let (peer, local) = sender_connection(packet, segment);
+    pub(super) fn on_arrival(&mut self, packet: &Packet) -> PacketArrivalAction {
+        let Transport::Tcp(segment) = &packet.payload else { return PacketArrivalAction::Deliver };
+        let (peer, local) = source_and_destination(packet, segment);
         let connection = (local, peer);
         if segment.flags.syn {
             self.closed.remove(&connection);
             if !segment.flags.ack {
                 self.unanswered.insert(connection);
             }
-            return ArrivalAction::Deliver;
+            return PacketArrivalAction::Deliver;
         }
         let handshake = self.handshakes.remove(&connection);
         if segment.flags.rst {
-            let Some(ack) = handshake else { return ArrivalAction::Deliver };
+            let Some(ack) = handshake else { return PacketArrivalAction::Deliver };
             let flags = TcpFlags { ack: true, ..TcpFlags::default() };
-            return ArrivalAction::AckFirst(empty_tcp_packet(peer, local, ack, flags));
+            return PacketArrivalAction::AckFirst(empty_tcp_packet(peer, local, ack, flags));
         }
         if !segment.payload.is_empty() && self.closed.remove(&connection) {
-            return ArrivalAction::ResetBoth(connection);
+            return PacketArrivalAction::ResetBoth(connection);
         }
-        ArrivalAction::Deliver
+        PacketArrivalAction::Deliver
     }
 
     /// Whether `packet` resets a connection whose receiver has not yet sent its SYN-ACK. If so, let the kernel send the
     /// SYN-ACK before calling [`TcpWorkarounds::on_arrival`], which builds the handshake's final ACK from it.
-    pub(super) fn is_early_reset(&self, packet: &Packet) -> bool {
+    pub(super) fn is_reset_before_syn_ack(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
-        let (peer, local) = sender_connection(packet, segment);
+        let (peer, local) = source_and_destination(packet, segment);
         segment.flags.rst && self.unanswered.contains(&(local, peer))
     }
 
     /// Forgets all unanswered SYNs. Call this after every kernel has sent its pending packets, including its SYN-ACKs.
-    pub(super) fn on_flush(&mut self) {
+    pub(super) fn on_all_packets_sent(&mut self) {
         self.unanswered.clear();
     }
 
-    /// Records that a process closed its socket. Returns whether the caller should now run [`TcpWorkarounds::prune`].
-    pub(super) fn on_close(&mut self, connection: Connection) -> bool {
+    /// Records that a process closed its socket. Returns whether the caller should now run [`TcpWorkarounds::forget_dead_connections`].
+    pub(super) fn on_close(&mut self, connection: ConnectionAddrs) -> bool {
         self.closed.insert(connection);
         self.closed.len() > self.prune_at
     }
 
-    pub(super) fn prune(&mut self, live: &BTreeSet<Connection>) {
+    pub(super) fn forget_dead_connections(&mut self, live: &BTreeSet<ConnectionAddrs>) {
         self.closed.retain(|connection| live.contains(connection));
         self.handshakes.retain(|connection, _| live.contains(connection));
         self.prune_at = 256 + 2 * self.closed.len();
     }
 
     /// Whether the local end of `connection` has sent a SYN-ACK and still waits for the ACK that ends the handshake.
-    pub(super) fn is_half_open(&self, connection: &Connection) -> bool {
+    pub(super) fn is_half_open(&self, connection: &ConnectionAddrs) -> bool {
         self.handshakes.contains_key(connection)
     }
 
@@ -100,7 +101,7 @@ impl TcpWorkarounds {
     }
 }
 
-pub(super) fn reset_packet(from: SocketAddr, to: SocketAddr) -> Packet {
+pub(super) fn tcp_rst_packet(from: SocketAddr, to: SocketAddr) -> Packet {
     empty_tcp_packet(from, to, 0, TcpFlags { rst: true, ..TcpFlags::default() })
 }
 
@@ -118,7 +119,7 @@ fn empty_tcp_packet(from: SocketAddr, to: SocketAddr, ack: u32, flags: TcpFlags)
 }
 
 /// Returns the packet's (source, destination) socket addresses.
-pub(super) fn sender_connection(packet: &Packet, segment: &TcpSegment) -> Connection {
+pub(super) fn source_and_destination(packet: &Packet, segment: &TcpSegment) -> ConnectionAddrs {
     (SocketAddr::new(packet.src, segment.src_port), SocketAddr::new(packet.dst, segment.dst_port))
 }
 
@@ -128,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    fn test_connection() -> Connection {
+    fn test_connection() -> ConnectionAddrs {
         ("10.0.0.1:80".parse().unwrap(), "10.0.0.2:5000".parse().unwrap())
     }
 
@@ -150,8 +151,8 @@ mod tests {
         let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         workarounds.on_close((local, peer));
         let action = workarounds.on_arrival(&data_packet(peer, local));
-        assert_eq!(action, ArrivalAction::ResetBoth((local, peer)));
-        assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), ArrivalAction::Deliver);
+        assert_eq!(action, PacketArrivalAction::ResetBoth((local, peer)));
+        assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), PacketArrivalAction::Deliver);
     }
 
     #[test]
@@ -159,7 +160,7 @@ mod tests {
         let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         workarounds.on_close((local, peer));
         workarounds.on_arrival(&syn_packet(peer, local, false));
-        assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), ArrivalAction::Deliver);
+        assert_eq!(workarounds.on_arrival(&data_packet(peer, local)), PacketArrivalAction::Deliver);
     }
 
     #[test]
@@ -167,22 +168,25 @@ mod tests {
         let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         workarounds.on_send(&syn_packet(local, peer, true));
         assert!(workarounds.is_half_open(&(local, peer)));
-        let action = workarounds.on_arrival(&reset_packet(peer, local));
-        assert!(matches!(action, ArrivalAction::AckFirst(_)));
-        assert_eq!(workarounds.on_arrival(&reset_packet(peer, local)), ArrivalAction::Deliver);
+        let action = workarounds.on_arrival(&tcp_rst_packet(peer, local));
+        assert!(matches!(action, PacketArrivalAction::AckFirst(_)));
+        assert_eq!(
+            workarounds.on_arrival(&tcp_rst_packet(peer, local)),
+            PacketArrivalAction::Deliver
+        );
     }
 
     #[test]
     fn a_reset_that_comes_with_its_syn_waits_for_the_answer() {
         let ((local, peer), mut workarounds) = (test_connection(), TcpWorkarounds::default());
-        let reset = reset_packet(peer, local);
-        assert!(!workarounds.is_early_reset(&reset));
+        let reset = tcp_rst_packet(peer, local);
+        assert!(!workarounds.is_reset_before_syn_ack(&reset));
         workarounds.on_arrival(&syn_packet(peer, local, false));
-        assert!(workarounds.is_early_reset(&reset));
+        assert!(workarounds.is_reset_before_syn_ack(&reset));
         workarounds.on_send(&syn_packet(local, peer, true));
-        workarounds.on_flush();
-        assert!(!workarounds.is_early_reset(&reset));
-        assert!(matches!(workarounds.on_arrival(&reset), ArrivalAction::AckFirst(_)));
+        workarounds.on_all_packets_sent();
+        assert!(!workarounds.is_reset_before_syn_ack(&reset));
+        assert!(matches!(workarounds.on_arrival(&reset), PacketArrivalAction::AckFirst(_)));
     }
 
     #[test]
@@ -190,7 +194,7 @@ mod tests {
         let ((local, _), mut workarounds) = (test_connection(), TcpWorkarounds::default());
         for port in 1..2_000 {
             if workarounds.on_close((local, SocketAddr::new(local.ip(), port))) {
-                workarounds.prune(&BTreeSet::new());
+                workarounds.forget_dead_connections(&BTreeSet::new());
             }
         }
         assert!(workarounds.closed.len() < 600, "{}", workarounds.closed.len());

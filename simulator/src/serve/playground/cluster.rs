@@ -17,7 +17,7 @@ use crate::{
 
 pub(super) const S3_HOST: &str = "s3.playground";
 pub(super) const S3_PORT: u16 = 9000;
-pub(super) const BUCKET: &str = "backups";
+pub(super) const BACKUP_BUCKET_NAME: &str = "backups";
 /// The Secret with the bucket's access keys, in the namespace `default`.
 pub(super) const S3_SECRET: &str = "playground-s3";
 
@@ -99,23 +99,24 @@ async fn run_cluster(
 
 async fn start_s3(world: &World) -> io::Result<()> {
     let clock = *world.clock();
-    world.serve_s3(S3::new(BUCKET, clock), "s3", S3_HOST, S3_PORT).await?;
+    world.serve_s3(S3::new(BACKUP_BUCKET_NAME, clock), "s3", S3_HOST, S3_PORT).await?;
     // The server accepts any keys, but the agent requires some.
     let secret = json!({
         "metadata": {"namespace": "default", "name": S3_SECRET},
         "stringData": {"AWS_ACCESS_KEY_ID": "playground", "AWS_SECRET_ACCESS_KEY": "playground"},
     });
-    let created = world.with_api(|api| api.create(clock.now(), "playground", &SECRETS, secret));
+    let created =
+        world.with_api_server_state(|api| api.create(clock.now(), "playground", &SECRETS, secret));
     created.map(drop).map_err(io::Error::other)
 }
 
 /// Installs the CRDs, starts the operator, and waits until it is ready.
 async fn start_operator(world: &World) -> io::Result<Operator> {
-    world.install_crd().map_err(io::Error::other)?;
+    world.install_crds().map_err(io::Error::other)?;
     let options = operator_options();
     let metrics = options.metrics.clone();
     let operator = world.start_operator(options)?;
-    while !metrics.standing().is_ready() {
+    while !metrics.operator_state().is_ready() {
         tokio::time::sleep(READINESS_POLL_INTERVAL).await;
     }
     Ok(operator)

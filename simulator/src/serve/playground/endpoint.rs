@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The hint appended to errors and warnings about unsupported features, such as `kubectl exec`.
-pub(super) const USE_SHELL_HINT: &str =
+pub(super) const ETCD_SHELL_COMMAND_HINT: &str =
     "to run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
 
 const PIPE_BUFFER_BYTES: usize = 64 << 10;
@@ -40,7 +40,7 @@ pub(super) struct ApiEndpoint {
 impl ApiEndpoint {
     pub(super) fn new(sim: SimWorld) -> Self {
         let (api_server, connections) = mpsc::unbounded_channel();
-        sim.world.serve_api_on(Box::new(PipeListener(connections)));
+        sim.world.serve_api_on_listener(Box::new(PipeListener(connections)));
         Self { sim, api_server }
     }
 
@@ -81,13 +81,14 @@ impl ApiEndpoint {
         };
         match rest {
             [pod, "portforward"] => {
-                let response = port_forward::accept(&self.sim, namespace, pod, request)?;
+                let response =
+                    port_forward::accept_port_forward(&self.sim, namespace, pod, request)?;
                 Ok(response.map(Either::Right))
             }
             [_, verb @ ("exec" | "attach")] => Err(ApiError::bad_request(format!(
-                "the playground does not support `kubectl {verb}`; {USE_SHELL_HINT}"
+                "the playground does not support `kubectl {verb}`; {ETCD_SHELL_COMMAND_HINT}"
             ))),
-            [] | [_] => self.proxy(request).await.map(warn_about_new_pod),
+            [] | [_] => self.proxy(request).await.map(add_unsupported_pod_warning),
             _ => self.proxy(request).await,
         }
     }
@@ -120,9 +121,9 @@ fn may_come_from_web_page(headers: &HeaderMap) -> bool {
 }
 
 /// Adds a warning to a pod creation response: only etcd and backup pods can run here. Other pods fail with no hint why.
-fn warn_about_new_pod(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
+fn add_unsupported_pod_warning(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
-        "299 - \"pods in the playground can run only etcd and backup agents; {USE_SHELL_HINT}\""
+        "299 - \"pods in the playground can run only etcd and backup agents; {ETCD_SHELL_COMMAND_HINT}\""
     );
     if response.status() == StatusCode::CREATED
         && let Ok(warning) = HeaderValue::try_from(warning)

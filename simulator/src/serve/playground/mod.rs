@@ -14,7 +14,7 @@ use std::{
     pin::pin,
 };
 
-use self::cluster::{BUCKET, ClusterThread, S3_HOST, S3_PORT, S3_SECRET};
+use self::cluster::{BACKUP_BUCKET_NAME, ClusterThread, S3_HOST, S3_PORT, S3_SECRET};
 use super::{ServeError, kubeconfig::TemporaryKubeconfig};
 
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ In another terminal, in the checkout:
 To back up to the simulated S3 bucket instead of the volume:
 
   kubectl patch etcdcluster demo --type merge -p '{{"spec": {{"backup": {{"store": {{"volume": null, "s3":
-    {{"endpoint": "http://{S3_HOST}:{S3_PORT}", "bucket": "{BUCKET}", "credentialsSecretRef": {{"name": "{S3_SECRET}"}}}}}}}}}}}}'
+    {{"endpoint": "http://{S3_HOST}:{S3_PORT}", "bucket": "{BACKUP_BUCKET_NAME}", "credentialsSecretRef": {{"name": "{S3_SECRET}"}}}}}}}}}}}}'
 
 Ctrl-C stops the playground and discards all data."#
     )?;

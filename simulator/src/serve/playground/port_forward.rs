@@ -20,24 +20,24 @@ use tokio_tungstenite::{
     tungstenite::{self, Message, handshake::derive_accept_key, protocol::Role},
 };
 
-use super::endpoint::USE_SHELL_HINT;
+use super::endpoint::ETCD_SHELL_COMMAND_HINT;
 use crate::{
     kubernetes::api::{ApiError, resource::PODS},
     net::{BoxFuture, Stream},
     world::SimWorld,
 };
 
-const PROTOCOL: &str = "v4.channel.k8s.io";
+const WEBSOCKET_SUBPROTOCOL: &str = "v4.channel.k8s.io";
 const DATA_CHANNEL: u8 = 0;
 const ERROR_CHANNEL: u8 = 1;
 const READ_BUFFER_BYTES: usize = 32 << 10;
 /// The time that a client has to acknowledge the end of the stream.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Socket = WebSocketStream<TokioIo<Upgraded>>;
+type PortForwardWebSocket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// Answers a `portforward` request, and forwards in the background once the connection is upgraded.
-pub(super) fn accept(
+pub(super) fn accept_port_forward(
     sim: &SimWorld,
     namespace: &str,
     pod: &str,
@@ -48,7 +48,8 @@ pub(super) fn accept(
     let connection = connect_to_pod(sim, namespace, pod, port)?;
     tokio::spawn(async move {
         let Ok(upgraded) = hyper::upgrade::on(request).await else { return };
-        let mut socket = Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
+        let mut socket =
+            PortForwardWebSocket::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
         // An error means that the client is gone.
         let _ = forward_port(&mut socket, port, connection).await;
         let _ = timeout(CLOSE_TIMEOUT, close_and_drain(socket)).await;
@@ -58,21 +59,21 @@ pub(super) fn accept(
         .header(header::CONNECTION, "Upgrade")
         .header(header::UPGRADE, "websocket")
         .header(header::SEC_WEBSOCKET_ACCEPT, accept_key)
-        .header(header::SEC_WEBSOCKET_PROTOCOL, PROTOCOL);
+        .header(header::SEC_WEBSOCKET_PROTOCOL, WEBSOCKET_SUBPROTOCOL);
     let response = response.body(Full::default());
     response.map_err(|error| ApiError::new(500, "InternalError", error.to_string()))
 }
 
-/// Returns the `Sec-WebSocket-Accept` header value. Fails for clients without [`PROTOCOL`], such as kubectl (SPDY).
+/// Returns the `Sec-WebSocket-Accept` header value. Fails for clients without [`WEBSOCKET_SUBPROTOCOL`], such as kubectl (SPDY).
 fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
     match headers.get(header::SEC_WEBSOCKET_KEY) {
-        Some(key) if offers.any(|it| it.trim() == PROTOCOL) => {
+        Some(key) if offers.any(|it| it.trim() == WEBSOCKET_SUBPROTOCOL) => {
             Ok(derive_accept_key(key.as_bytes()))
         }
         _ => Err(ApiError::bad_request(format!(
-            "the playground does not support `kubectl port-forward` (SPDY); {USE_SHELL_HINT}"
+            "the playground does not support `kubectl port-forward` (SPDY); {ETCD_SHELL_COMMAND_HINT}"
         ))),
     }
 }
@@ -94,10 +95,10 @@ fn connect_to_pod(
     name: &str,
     port: u16,
 ) -> Result<BoxFuture<io::Result<Stream>>, ApiError> {
-    let pod = sim.world.with_api(|api| api.get(&PODS, namespace, name));
+    let pod = sim.world.with_api_server_state(|api| api.get(&PODS, namespace, name));
     let pod = pod.ok_or_else(|| ApiError::not_found(&PODS, name))?;
-    let node = pod["spec"]["nodeName"].as_str().and_then(|node| sim.pods.node_host(node));
-    let (Some(node), Some(host)) = (node, sim.pods.host_of(namespace, name)) else {
+    let node = pod["spec"]["nodeName"].as_str().and_then(|node| sim.pods.node_host_id(node));
+    let (Some(node), Some(host)) = (node, sim.pods.pod_host_id(namespace, name)) else {
         return Err(ApiError::bad_request(format!("pod {name} is not running")));
     };
     let net = sim.world.net();
@@ -113,7 +114,7 @@ fn connect_to_pod(
 }
 
 async fn forward_port(
-    socket: &mut Socket,
+    socket: &mut PortForwardWebSocket,
     port: u16,
     connection: BoxFuture<io::Result<Stream>>,
 ) -> tungstenite::Result<()> {
@@ -129,7 +130,7 @@ async fn forward_port(
 }
 
 /// Copies data in both directions until either side closes. A full buffer in one direction does not block the other.
-async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
+async fn relay(socket: &mut PortForwardWebSocket, pod: Stream) -> tungstenite::Result<()> {
     let (mut to_client, mut from_client) = socket.split();
     let (mut from_pod, mut to_pod) = tokio::io::split(pod);
     let upstream = async {
@@ -159,7 +160,7 @@ async fn relay(socket: &mut Socket, pod: Stream) -> tungstenite::Result<()> {
 
 /// Closes the WebSocket, then reads until the client closes it too. Dropping a socket with unread data sends a TCP
 /// reset, which could make the client miss the last message.
-async fn close_and_drain(mut socket: Socket) {
+async fn close_and_drain(mut socket: PortForwardWebSocket) {
     let _ = socket.close(None).await;
     while let Some(Ok(_)) = socket.next().await {}
 }

@@ -31,15 +31,15 @@ const AWS_IDENTITY_ENV_VARS: &[&[(&str, AmazonS3ConfigKey)]] = &[
         ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
     ],
     &[
-        (CREDENTIALS_URI_ENV_VAR, AmazonS3ConfigKey::ContainerCredentialsFullUri),
+        (AWS_CREDENTIALS_URI_ENV_VAR, AmazonS3ConfigKey::ContainerCredentialsFullUri),
         (
             "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
             AmazonS3ConfigKey::ContainerAuthorizationTokenFile,
         ),
     ],
 ];
-const CREDENTIALS_URI_ENV_VAR: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
-const STS_URL_ENV_VAR: &str = "AWS_ENDPOINT_URL_STS";
+const AWS_CREDENTIALS_URI_ENV_VAR: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+const AWS_STS_URL_ENV_VAR: &str = "AWS_ENDPOINT_URL_STS";
 
 /// Returns the AWS domain for `region`. China and the European Sovereign Cloud have their own.
 pub(super) fn aws_domain(region: &str) -> &'static str {
@@ -65,7 +65,7 @@ pub(super) fn with_aws_workload_identity(
     }
     // Use STS in the pod's region, which the cluster can reach; the bucket may be in another region.
     let region = required_env_var(context, "AWS_REGION").unwrap_or(bucket_region);
-    let url = match required_env_var(context, STS_URL_ENV_VAR) {
+    let url = match required_env_var(context, AWS_STS_URL_ENV_VAR) {
         Ok(url) => url.to_owned(),
         Err(_) => format!("https://sts.{region}.{}", aws_domain(region)),
     };

@@ -13,7 +13,7 @@ use super::*;
 use crate::{
     agent::{fixtures::agent_context, retry::retry_config, store::open_store},
     api::Store,
-    error::error_chain,
+    error::error_chain_to_string,
 };
 
 /// The URL, `Authorization` header and body of each recorded request.
@@ -70,7 +70,7 @@ async fn try_open(
     let store: Store = serde_json::from_value(store).expect("a store");
     let outcome = open_store(&store, &Path::from("shop/demo/u1"), &context).await;
     let sent = std::mem::take(&mut *sent.lock().expect("a list"));
-    (outcome.map(drop).map_err(|failed| error_chain(&failed)), sent)
+    (outcome.map(drop).map_err(|failed| error_chain_to_string(&failed)), sent)
 }
 
 const AWS_STS_RESPONSE: &str = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
@@ -90,7 +90,7 @@ fn s3_store_spec(region: &str) -> Value {
 #[tokio::test]
 async fn aws_credentials_come_from_irsa_or_pod_identity() {
     let pod = [
-        (CREDENTIALS_URI_ENV_VAR, "http://169.254.170.23/v1/credentials"),
+        (AWS_CREDENTIALS_URI_ENV_VAR, "http://169.254.170.23/v1/credentials"),
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "TOKEN"),
     ];
     for (region, variables, response, request) in [
@@ -119,7 +119,11 @@ async fn no_request_is_sent_without_a_workload_identity() {
         (s3_store_spec("eu-west-1"), vec![IRSA_ENV_VARS[0]], "no workload identity for AWS"),
         (azure(json!({})), vec![], "no workload identity for Azure"),
         (azure(json!({"endpoint": "https://example.org/a"})), vec![], "remove endpoint"),
-        (google, vec![(crate::api::STORE_TOKEN_FILE, "TOKEN")], "no workload identity for Google"),
+        (
+            google,
+            vec![(crate::api::STORE_TOKEN_FILE_ENV_VAR, "TOKEN")],
+            "no workload identity for Google",
+        ),
     ] {
         let (outcome, sent) = try_open(store, &variables, &[EMPTY_LISTING]).await;
         let message = outcome.expect_err("the pod has no identity");
@@ -171,7 +175,7 @@ async fn google_exchanges_the_service_account_token() {
         "bucket": "b", "serviceAccountName": "backups", "workloadIdentityProvider": cluster,
     }});
     let responses = [(StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
-    let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
+    let variables = [(crate::api::STORE_TOKEN_FILE_ENV_VAR, "TOKEN")];
     let (outcome, sent) = try_open(store, &variables, &responses).await;
     assert_eq!(outcome, Ok(()));
     assert_eq!(sent[0].0, GOOGLE_STS_URL);
@@ -208,7 +212,7 @@ async fn only_transient_failures_of_the_token_exchange_are_retried() {
         "bucket": "b", "serviceAccountName": "backups",
         "workloadIdentityProvider": "projects/shop/locations/europe-west1/clusters/prod",
     }});
-    let variables = [(crate::api::STORE_TOKEN_FILE, "TOKEN")];
+    let variables = [(crate::api::STORE_TOKEN_FILE_ENV_VAR, "TOKEN")];
     let unavailable = (StatusCode::SERVICE_UNAVAILABLE, "later");
     let throttled = (StatusCode::TOO_MANY_REQUESTS, "later");
     let responses =

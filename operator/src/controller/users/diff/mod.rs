@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use crate::compat::controller_users_diff::*;
 use crate::{
     api::{Access, EtcdUser, EtcdUserSpec, KeyPermission, version::EtcdVersion},
     etcd::{AccessChange, KeyRange, Permissions},
@@ -16,7 +17,7 @@ const ROLE_PREFIX: &str = "etcd-operator/";
 /// etcd's superuser. The operator connects as this user.
 const ROOT_USER: &str = "root";
 /// Common name of the client certificate that all applications share.
-const SHARED_USER: &str = "client";
+const SHARED_CLIENT_USER_NAME: &str = "client";
 
 /// The users and roles that currently exist in etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +51,7 @@ pub fn role_name(user: &str) -> String {
 
 /// Returns the permissions that an EtcdUser grants, merging entries for the same keys.
 #[must_use]
-pub fn permissions(spec: &EtcdUserSpec) -> Permissions {
+pub fn permissions_from_spec(spec: &EtcdUserSpec) -> Permissions {
     let mut all = Permissions::new();
     for KeyPermission { key, prefix, access } in &spec.permissions {
         let keys = match (key, prefix) {
@@ -88,7 +89,7 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
     let mut all = Vec::new();
     let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
     if let Some((runs, better)) =
-        runs.filter(|_| reads).and_then(|runs| Some((runs, runs.watch_leak_fixed_in()?)))
+        runs.filter(|_| reads).and_then(|runs| Some((runs, runs.watch_auth_fix_version()?)))
     {
         all.push(format!(
             "etcd {runs} also lets this user watch keys beyond the end of its permitted range: \
@@ -103,12 +104,12 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
 
 /// Whether the operator needs to read this user's roles from etcd.
 #[must_use]
-pub fn is_relevant_user(
+pub fn needs_role_lookup(
     user: &str,
     desired: &BTreeMap<String, Permissions>,
     found: &AuthState,
 ) -> bool {
-    [ROOT_USER, SHARED_USER].contains(&user)
+    [ROOT_USER, SHARED_CLIENT_USER_NAME].contains(&user)
         || desired.contains_key(user)
         || found.roles.contains_key(user)
 }
@@ -120,14 +121,14 @@ pub fn plan_auth_changes(
     found: &AuthState,
 ) -> AuthChanges {
     let mut next = AuthChanges::default();
-    let is_gone = |user: &&String| !desired.contains_key(*user) && *user != SHARED_USER;
+    let is_gone = |user: &&String| !desired.contains_key(*user) && *user != SHARED_CLIENT_USER_NAME;
     for user in found.roles.keys().filter(is_gone) {
         next.remove_user(user, found);
     }
     if !found.enabled && !desired.is_empty() {
         let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
-        let had = found.roles.get(SHARED_USER).filter(|had| !had.is_empty());
-        next.ensure_user(SHARED_USER, &had.cloned().unwrap_or_else(everything), found);
+        let had = found.roles.get(SHARED_CLIENT_USER_NAME).filter(|had| !had.is_empty());
+        next.ensure_user(SHARED_CLIENT_USER_NAME, &had.cloned().unwrap_or_else(everything), found);
         // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }
@@ -142,8 +143,8 @@ pub fn plan_auth_changes(
 }
 
 #[must_use]
-pub fn is_enabled_by_operator(found: &AuthState) -> bool {
-    found.enabled && found.roles.contains_key(SHARED_USER)
+pub fn is_auth_enabled_by_operator(found: &AuthState) -> bool {
+    found.enabled && found.roles.contains_key(SHARED_CLIENT_USER_NAME)
 }
 
 impl AuthChanges {
@@ -198,7 +199,8 @@ pub fn desired_permissions<'a>(
     users: impl IntoIterator<Item = &'a EtcdUser>,
 ) -> BTreeMap<String, Permissions> {
     let users = users.into_iter();
-    let named = users.filter_map(|it| Some((it.metadata.name.clone()?, permissions(&it.spec))));
+    let named =
+        users.filter_map(|it| Some((it.metadata.name.clone()?, permissions_from_spec(&it.spec))));
     named.collect()
 }
 

@@ -79,14 +79,17 @@ fn apply_all_changes(mut etcd: AuthState, desired: &BTreeMap<String, Permissions
 fn shared_certificate_keeps_full_access_when_auth_is_enabled() {
     let desired = permissions_by_user(&[("billing", "/billing/", Access::ReadWrite)]);
     let etcd = apply_all_changes(AuthState::default(), &desired);
-    assert!(etcd.enabled && is_enabled_by_operator(&etcd));
+    assert!(etcd.enabled && is_auth_enabled_by_operator(&etcd));
     let everything = [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
-    assert_eq!(etcd.roles.get(SHARED_USER), Some(&everything));
+    assert_eq!(etcd.roles.get(SHARED_CLIENT_USER_NAME), Some(&everything));
     assert_eq!(etcd.roles.get("billing"), desired.get("billing"));
     assert_eq!(plan_auth_changes(&desired, &etcd), AuthChanges::default(), "settled");
     let without = apply_all_changes(etcd, &BTreeMap::new());
     assert!(without.enabled, "a deleted user must not regain access");
-    assert!(!without.users.contains_key("billing") && without.users.contains_key(SHARED_USER));
+    assert!(
+        !without.users.contains_key("billing")
+            && without.users.contains_key(SHARED_CLIENT_USER_NAME)
+    );
 }
 
 #[test]
@@ -122,7 +125,7 @@ fn permissions_for_the_same_keys_are_merged() {
         ],
     });
     let spec: EtcdUserSpec = serde_json::from_value(spec).expect("a spec");
-    let all: Vec<Access> = permissions(&spec).into_values().collect();
+    let all: Vec<Access> = permissions_from_spec(&spec).into_values().collect();
     assert_eq!(all, [Access::ReadWrite, Access::ReadWrite]);
     assert_eq!(
         describe_permissions(&spec),
@@ -176,7 +179,7 @@ proptest! {
         let next = plan_auth_changes(&last, &etcd);
         prop_assert_eq!(next, AuthChanges::default());
         let mut has = etcd.roles.clone();
-        has.remove(SHARED_USER);
+        has.remove(SHARED_CLIENT_USER_NAME);
         prop_assert_eq!(has, last);
     }
 }

@@ -44,7 +44,7 @@ fn describe_exit(exit: &ContainerStateTerminated) -> String {
              3.5 release"
             .to_owned();
     }
-    let known = ExitCause::of(log).map(|it| it.to_string());
+    let known = ExitCause::from_message(log).map(|it| it.to_string());
     known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
         format!("etcd exited with code {code}: see the log of the container {ETCD_CONTAINER} in the restore pod")

@@ -12,7 +12,7 @@ use k8s_openapi::{
 use kube::core::{Expression, Selector, SelectorExt};
 use serde_json::{Value, json};
 
-use crate::{api::PodTemplate, k8s::quantity::larger, resources::pod::ETCD_CONTAINER};
+use crate::{api::PodTemplate, k8s::quantity::max_quantity, resources::pod::ETCD_CONTAINER};
 
 type Labels = BTreeMap<String, String>;
 
@@ -22,15 +22,15 @@ pub const AGENT_CONTAINER: &str = "agent";
 pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// A readiness gate condition that is never set, so that the pod never becomes ready.
-const NEVER_READY_CONDITION: &str = "etcd.etcd.io/member";
+const NEVER_SET_READINESS_GATE: &str = "etcd.etcd.io/member";
 
 /// The prefix of the labels by which the operator finds its pods.
 const OPERATOR_LABEL_PREFIX: &str = "etcd.etcd.io/";
 
 const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
 
-pub(in crate::resources) fn never_ready_gates() -> Value {
-    json!([{"conditionType": NEVER_READY_CONDITION}])
+pub(in crate::resources) fn never_passing_readiness_gates() -> Value {
+    json!([{"conditionType": NEVER_SET_READINESS_GATE}])
 }
 
 /// Returns all of the user's pod labels, overridden by `own`.
@@ -45,13 +45,13 @@ pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
 /// Keeps only those user labels that a service mesh or policy may require. With a label such as `app`, the user's
 /// PodDisruptionBudget would count the pod as an unready member and block drains. Also drops every label that the
 /// members' anti-affinity selects, because the pod could then not share a node with a member.
-pub(super) fn labels_alongside_members(
+pub(super) fn labels_for_pod_beside_members(
     template: &PodTemplate,
     own: Labels,
     member: &Labels,
 ) -> Labels {
     let mut beside = template.metadata.labels.clone();
-    beside.retain(|key, _| is_tool_label(key));
+    beside.retain(|key, _| has_tool_domain_prefix(key));
     beside.extend(own.clone());
     let selected = selector_match_counter(template, member);
     let all = merged_labels(template, own);
@@ -87,7 +87,7 @@ pub(super) fn labels_for_ready_pod(
     own: Labels,
     member: &Labels,
 ) -> Option<Labels> {
-    let beside = labels_alongside_members(template, own.clone(), member);
+    let beside = labels_for_pod_beside_members(template, own.clone(), member);
     let mut apart = beside.clone();
     apart.retain(|key, _| key != INSTANCE_LABEL && (own.contains_key(key) || is_mesh_label(key)));
     let selected = selector_match_counter(template, member);
@@ -100,7 +100,7 @@ pub(crate) fn is_mesh_label(key: &str) -> bool {
 
 /// Whether a label key has a domain prefix, which suggests that a tool such as a service mesh reads it.
 /// `app.kubernetes.io` and `helm.sh` do not count, because those labels are commonly used in selectors.
-fn is_tool_label(key: &str) -> bool {
+fn has_tool_domain_prefix(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
 }
@@ -132,7 +132,7 @@ fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
 }
 
 /// The domains of annotations that apply only to members: metrics scraping and volume backup hooks.
-const MEMBER_ONLY_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
+const MEMBER_ONLY_ANNOTATION_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
 
 /// Returns the user's pod annotations, except those about a member's container, ports or data.
 pub(super) fn inherited_annotations(
@@ -144,7 +144,7 @@ pub(super) fn inherited_annotations(
             let before = domain.strip_suffix(tool);
             before.is_some_and(|it| it.is_empty() || it.ends_with('.'))
         };
-        MEMBER_ONLY_DOMAINS.iter().any(|it| is_of(it))
+        MEMBER_ONLY_ANNOTATION_DOMAINS.iter().any(|it| is_of(it))
             || domain.starts_with("container.") && name == ETCD_CONTAINER
     };
     let all = template.metadata.annotations.iter();
@@ -237,11 +237,11 @@ pub fn with_snapshot_storage(
     };
     let amount = |bytes: i64| Quantity(bytes.to_string());
     let min_bytes = amount(snapshot + snapshot / 10);
-    let request = request.map_or(min_bytes.clone(), |it| larger(&it, &min_bytes).clone());
+    let request = request.map_or(min_bytes.clone(), |it| max_quantity(&it, &min_bytes).clone());
     // The database may grow in the meantime.
     let max_bytes = amount(snapshot * 3 + (64 << 20));
-    let max_bytes = limit.map_or(max_bytes.clone(), |it| larger(&it, &max_bytes).clone());
-    limits.insert(EPHEMERAL_STORAGE.to_owned(), larger(&max_bytes, &request).clone());
+    let max_bytes = limit.map_or(max_bytes.clone(), |it| max_quantity(&it, &max_bytes).clone());
+    limits.insert(EPHEMERAL_STORAGE.to_owned(), max_quantity(&max_bytes, &request).clone());
     requests.insert(EPHEMERAL_STORAGE.to_owned(), request);
     resources
 }

@@ -4,26 +4,26 @@
 
 use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{
     generator::ScenarioGenerator, saved_failures::SavedFailures, worker::campaign_worker_args,
 };
 use crate::{
     cli::{
-        Fuzz,
-        commands::{CommandError, bad_input, failed_to, non_conflicting_path, save_report},
-        output::{campaign as show, progress::Progress},
+        FuzzArgs,
+        commands::{CommandError, bad_input, failed_to_error, non_conflicting_path, save_report},
+        output::{campaign as show, progress::ProgressSpinner},
     },
     fuzz::{
-        Attempt,
-        coverage::Coverage,
+        FuzzRunResult,
+        coverage::PlannerCoverage,
         failure::{self, FuzzFailure, fault_count, instruction_count, with_failure_header},
-        group::KnownCause,
+        group::KnownFailureCause,
         shard::{MergeSummary, ShardState, SuiteResult},
         situations,
         stats::CampaignStats,
-        worker::{Task, TaskResult},
+        worker::{TaskResult, WorkerTask},
         worker_pool::WorkerPool,
     },
     scenario::{Scenario, parse},
@@ -31,7 +31,7 @@ use crate::{
 };
 
 pub(super) struct Campaign<'a> {
-    pub(super) options: &'a Fuzz,
+    pub(super) options: &'a FuzzArgs,
     pub(super) role: CampaignRole,
     generator: ScenarioGenerator,
     pub(super) tally: CampaignStats,
@@ -41,13 +41,13 @@ pub(super) struct Campaign<'a> {
     pub(super) texts: BTreeMap<u64, String>,
     /// The scenario files that this command has written, by seed. The command may overwrite only these files.
     files: BTreeMap<u64, PathBuf>,
-    pub(super) known: Vec<KnownCause>,
+    pub(super) known: Vec<KnownFailureCause>,
     pub(super) saved_failures: SavedFailures,
     pub(super) state: ShardState,
     pub(super) began: Duration,
     /// The wall-clock time spent on all seeds, once they have finished.
     pub(super) took: Option<Duration>,
-    pub(super) progress: Progress,
+    pub(super) progress: ProgressSpinner,
     last_logged: Duration,
 }
 
@@ -62,12 +62,14 @@ pub(in crate::cli::commands) enum CampaignRole {
 
 impl<'a> Campaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
-    pub(super) fn new(options: &'a Fuzz, role: CampaignRole) -> Result<Self, CommandError> {
-        let (began, generator) = (wall_time(), ScenarioGenerator::new(options)?);
+    pub(super) fn new(options: &'a FuzzArgs, role: CampaignRole) -> Result<Self, CommandError> {
+        let (began, generator) = (real_monotonic_time(), ScenarioGenerator::new(options)?);
         let campaign = Self {
             options,
             role,
-            tally: CampaignStats::with_targets(situations::coverage_targets(&generator.kinds)),
+            tally: CampaignStats::with_coverage_targets(situations::coverage_targets(
+                &generator.kinds,
+            )),
             generator,
             found: Vec::new(),
             texts: BTreeMap::new(),
@@ -77,7 +79,7 @@ impl<'a> Campaign<'a> {
             state: ShardState::Running,
             began,
             took: None,
-            progress: Progress::on_stderr(),
+            progress: ProgressSpinner::on_stderr(),
             last_logged: began,
         };
         let folder = options.out.display();
@@ -95,26 +97,26 @@ impl<'a> Campaign<'a> {
     }
 
     /// Returns this shard's tasks for the failures saved by earlier campaigns. They run before new seeds.
-    pub(super) fn saved_failure_tasks(&self) -> Vec<Task> {
-        self.options.shard.select(self.saved_failures.tasks())
+    pub(super) fn saved_failure_tasks(&self) -> Vec<WorkerTask> {
+        self.options.shard.take_own_items(self.saved_failures.regression_tasks())
     }
 
     /// Runs the campaign: records `first` (results of runs already done), then runs `tasks` until done or out of time.
     pub(super) fn run(
         &mut self,
         first: Vec<TaskResult>,
-        tasks: impl Iterator<Item = Task> + Send,
+        tasks: impl Iterator<Item = WorkerTask> + Send,
     ) -> Result<(), CommandError> {
-        self.began = wall_time();
+        self.began = real_monotonic_time();
         let mut continues = true;
         for result in first {
-            continues &= self.handle_result(result)?;
+            continues &= self.record_task_result(result)?;
         }
         let ran = if continues { self.run_tasks(tasks) } else { Ok(()) };
-        self.took = Some(wall_time() - self.began);
+        self.took = Some(real_monotonic_time() - self.began);
         self.progress.clear();
         ran?;
-        self.state = if stop_signal::received().is_some() {
+        self.state = if stop_signal::received_stop_signal().is_some() {
             ShardState::StoppedBySignal
         } else if !self.options.keep_going && !self.found.is_empty() {
             ShardState::StoppedAtFirstFailure
@@ -126,19 +128,22 @@ impl<'a> Campaign<'a> {
         self.save_shard_result()
     }
 
-    fn run_tasks(&mut self, tasks: impl Iterator<Item = Task> + Send) -> Result<(), CommandError> {
+    fn run_tasks(
+        &mut self,
+        tasks: impl Iterator<Item = WorkerTask> + Send,
+    ) -> Result<(), CommandError> {
         let (options, pool) = (self.options, self.worker_pool());
         let until = options.lasting.map(|span| self.began + span.duration());
         let is_over = || {
-            let is_late = until.is_some_and(|until| wall_time() >= until);
-            is_late || stop_signal::received().is_some()
+            let is_late = until.is_some_and(|until| real_monotonic_time() >= until);
+            is_late || stop_signal::received_stop_signal().is_some()
         };
         // Skip seeds with a saved file: another build generates a different scenario, whose failure would replace it.
         let kept = self.saved_failures.seeds();
         let tasks = tasks.filter(move |task| task.is_remembered || !kept.contains(&task.seed));
         let mut handled = Ok(true);
         let ran = pool.run(tasks, is_over, |result| {
-            handled = self.handle_result(result);
+            handled = self.record_task_result(result);
             matches!(handled, Ok(true))
         });
         ran.map_err(worker_spawn_error)?;
@@ -146,7 +151,7 @@ impl<'a> Campaign<'a> {
     }
 
     /// Records one run's result and returns whether the campaign should continue.
-    fn handle_result(&mut self, result: TaskResult) -> Result<bool, CommandError> {
+    fn record_task_result(&mut self, result: TaskResult) -> Result<bool, CommandError> {
         let passed = result.attempt.passed();
         if passed && result.is_remembered {
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
@@ -154,9 +159,9 @@ impl<'a> Campaign<'a> {
             eprintln!("{}: failed in an earlier campaign, but passes now", file.display());
             return Ok(true);
         }
-        self.tally.add(&result.attempt);
+        self.tally.add_run(&result.attempt);
         self.tally.cpu_ms += result.cpu_ms;
-        let is_new_failure = !passed && !self.count_known_failure(&result.attempt);
+        let is_new_failure = !passed && !self.count_if_known_failure(&result.attempt);
         if is_new_failure {
             self.save_failure(result)?;
         }
@@ -164,11 +169,11 @@ impl<'a> Campaign<'a> {
         let line = self.tally.progress_line(
             total.map(|total| total + self.saved_failures.len() as u64),
             self.options.lasting.map(|it| it.duration()),
-            wall_time() - self.began,
+            real_monotonic_time() - self.began,
             self.options.jobs,
         );
         self.show_progress(&line);
-        let reached = |times| self.tally.missing_targets(times).is_empty();
+        let reached = |times| self.tally.undercovered_targets(times).is_empty();
         let enough = self.options.until_reached.is_some_and(reached);
         Ok((!is_new_failure || self.options.keep_going) && !enough)
     }
@@ -178,7 +183,8 @@ impl<'a> Campaign<'a> {
         if self.found.iter().any(|found| found.attempt.seed == seed) {
             return Ok(()); // The saved file already has a smaller scenario.
         }
-        let saved = self.saved_failures.scenario(seed).filter(|_| result.is_remembered).cloned();
+        let saved =
+            self.saved_failures.scenario_for_seed(seed).filter(|_| result.is_remembered).cloned();
         let is_saved = saved.is_some();
         let scenario = match saved {
             // Keep the file unchanged, including any manual edits.
@@ -201,7 +207,7 @@ impl<'a> Campaign<'a> {
             tried: 0,
             reproduce: failure::reproduce_command(&file, seed, self.options.planted),
             // The coverage is already counted in the tally.
-            attempt: Attempt { coverage: Coverage::default(), ..result.attempt },
+            attempt: FuzzRunResult { coverage: PlannerCoverage::default(), ..result.attempt },
             lines: instruction_count(&scenario),
             is_saved,
             shrink_skipped: false,
@@ -211,7 +217,7 @@ impl<'a> Campaign<'a> {
 
     /// Adds a failure to the reports. Prints it in full unless an earlier failure had the same cause.
     fn report_failure(&mut self, found: FuzzFailure) -> Result<(), CommandError> {
-        let Attempt { seed, cause, .. } = &found.attempt;
+        let FuzzRunResult { seed, cause, .. } = &found.attempt;
         let first = self.found.iter().find(|other| other.attempt.cause == *cause);
         let is_new_cause = first.is_none();
         let message = match first {
@@ -239,10 +245,14 @@ impl<'a> Campaign<'a> {
             self.files.entry(seed).or_insert_with(|| non_conflicting_path(&usual, &scenario));
         save_report(file, &scenario)?;
         self.texts.insert(seed, scenario);
-        page.map_or(Ok(()), |page| self.write_page(seed, page))
+        page.map_or(Ok(()), |page| self.write_failure_html_report(seed, page))
     }
 
-    pub(super) fn write_page(&self, seed: u64, page: &str) -> Result<(), CommandError> {
+    pub(super) fn write_failure_html_report(
+        &self,
+        seed: u64,
+        page: &str,
+    ) -> Result<(), CommandError> {
         let (usual, file) =
             (failure::scenario_path(&self.options.out, seed), self.scenario_path(seed));
         // The worker that rendered the page assumed the default file name.
@@ -258,7 +268,7 @@ impl<'a> Campaign<'a> {
 
     pub(super) fn saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
-            failed_to(format!(
+            failed_to_error(format!(
                 "read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
                  {seed} --seeds 1` to save it again"
             ))
@@ -268,7 +278,7 @@ impl<'a> Campaign<'a> {
     /// Shows a progress line: always on a terminal, and otherwise at most once per `--tell-every-s`.
     pub(super) fn show_progress(&mut self, line: &str) {
         self.progress.show(line);
-        let now = wall_time();
+        let now = real_monotonic_time();
         if !self.progress.is_visible()
             && (now - self.last_logged).as_secs() >= self.options.tell_every_s
         {
@@ -279,5 +289,5 @@ impl<'a> Campaign<'a> {
 }
 
 pub(super) fn worker_spawn_error(why: std::io::Error) -> CommandError {
-    failed_to(format!("start a worker process: {why}"))
+    failed_to_error(format!("start a worker process: {why}"))
 }

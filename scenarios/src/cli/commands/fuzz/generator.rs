@@ -7,7 +7,7 @@ use simulator::determinism::Seed;
 
 use super::filter_fault_kinds;
 use crate::{
-    cli::{Fuzz, GeneratorKind, commands::CommandError},
+    cli::{FuzzArgs, GeneratorKind, commands::CommandError},
     fuzz::{generate, unscripted},
     scenario::Scenario,
 };
@@ -25,11 +25,11 @@ pub(super) struct ScenarioGenerator {
 }
 
 impl ScenarioGenerator {
-    pub(super) fn new(options: &Fuzz) -> Result<Self, CommandError> {
+    pub(super) fn new(options: &FuzzArgs) -> Result<Self, CommandError> {
         // With unscripted scenarios, real operator bugs could be mistaken for the planted one.
         let default = options.planted.map_or(GeneratorKind::Mixed, |_| GeneratorKind::Scripted);
         let kind = options.generator.unwrap_or(default);
-        let mut known = Fault::kinds();
+        let mut known = Fault::one_of_each_kind();
         known.retain(|it| it.definition().is_drawn || kind != GeneratorKind::Scripted);
         let all_kinds = filter_fault_kinds(known, &options.only, &options.without)?;
         let kinds = all_kinds.iter().copied().filter(|it| it.definition().is_drawn).collect();
@@ -38,7 +38,7 @@ impl ScenarioGenerator {
 
     /// Returns the options that [`ScenarioGenerator::new`] reads, as arguments of `scenarios fuzz`. Workers receive
     /// them, and `merge` compares them between shards.
-    pub(super) fn command_line_args(options: &Fuzz) -> Vec<String> {
+    pub(super) fn command_line_args(options: &FuzzArgs) -> Vec<String> {
         let kind = options.generator.and_then(|it| it.to_possible_value());
         let kind = kind.map(|it| format!("--generator={}", it.get_name()));
         let only = options.only.iter().map(|words| format!("--only={words}"));

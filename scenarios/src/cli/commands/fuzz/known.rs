@@ -5,7 +5,10 @@
 use super::campaign::{Campaign, worker_spawn_error};
 use crate::{
     cli::commands::CommandError,
-    fuzz::{Attempt, Symptom, cause::Cause, group::KnownCause, worker::TaskResult},
+    fuzz::{
+        FailureSymptom, FuzzRunResult, cause::FailureCause, group::KnownFailureCause,
+        worker::TaskResult,
+    },
     report::Verdict,
     scenario::run_options::unexpected_pass_message,
     stop_signal,
@@ -22,7 +25,7 @@ impl Campaign<'_> {
             true
         };
         self.worker_pool()
-            .run(tasks, || stop_signal::received().is_some(), collect)
+            .run(tasks, || stop_signal::received_stop_signal().is_some(), collect)
             .map_err(worker_spawn_error)?;
         results.sort_by_key(|result| result.tag);
         let (shard, mut failures) = (self.options.shard, Vec::new());
@@ -34,7 +37,7 @@ impl Campaign<'_> {
             if Verdict::FAILED.contains(&verdict) {
                 eprintln!("{file}: fails as expected: {note}");
                 let cause = result.attempt.cause;
-                self.add_known_cause(KnownCause { cause, file, note, seeds: vec![] });
+                self.add_known_cause(KnownFailureCause { cause, file, note, seeds: vec![] });
                 continue;
             }
             eprintln!(
@@ -43,7 +46,7 @@ impl Campaign<'_> {
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
                 let attempt = match result.attempt.passed() {
-                    true => fail_unexpected_pass(result.attempt, &file, &note),
+                    true => unexpected_pass_to_failure(result.attempt, &file, &note),
                     false => result.attempt,
                 };
                 failures.push(TaskResult { attempt, ..result });
@@ -53,7 +56,7 @@ impl Campaign<'_> {
     }
 
     /// Adds `new` to the known causes. If its cause is already listed, only adds its seeds to that entry.
-    pub(super) fn add_known_cause(&mut self, new: KnownCause) {
+    pub(super) fn add_known_cause(&mut self, new: KnownFailureCause) {
         match self.known.iter_mut().find(|known| known.cause == new.cause) {
             Some(known) => new.seeds.into_iter().for_each(|seed| known.add_seed(seed)),
             None => self.known.push(new),
@@ -61,7 +64,7 @@ impl Campaign<'_> {
     }
 
     /// If the failure has a known cause, counts it under that cause and returns `true`.
-    pub(super) fn count_known_failure(&mut self, failed: &Attempt) -> bool {
+    pub(super) fn count_if_known_failure(&mut self, failed: &FuzzRunResult) -> bool {
         let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
             return false;
         };
@@ -76,10 +79,10 @@ impl Campaign<'_> {
 }
 
 /// Turns the passing run of a file marked `known to fail` into a failure, with a cause that is unique to that file.
-fn fail_unexpected_pass(attempt: Attempt, file: &str, note: &str) -> Attempt {
+fn unexpected_pass_to_failure(attempt: FuzzRunResult, file: &str, note: &str) -> FuzzRunResult {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, but passes");
-    let cause = Cause { verdict: verdict.clone(), what, rule: None, call: None };
-    let symptom = Symptom { verdict, what: reason.clone() };
-    Attempt { symptom, cause, reason: Some(reason), ..attempt }
+    let cause = FailureCause { verdict: verdict.clone(), what, rule: None, call: None };
+    let symptom = FailureSymptom { verdict, what: reason.clone() };
+    FuzzRunResult { symptom, cause, reason: Some(reason), ..attempt }
 }

@@ -8,11 +8,11 @@ use std::{path::Path, time::Duration};
 use super::{
     campaign::{Campaign, CampaignRole, worker_spawn_error},
     reports::current_build_id,
-    shards::ShardSet,
+    shards::ShardResults,
 };
 use crate::{
     cli::{
-        Command, Fuzz, Merge,
+        Command, FuzzArgs, MergeArgs,
         commands::{CommandError, bad_input, ci, save_report},
         output::{campaign as show, index, summary},
     },
@@ -20,14 +20,14 @@ use crate::{
         failure::{self, FuzzFailure},
         group::group_by_cause,
         shard::{MergeSummary, ShardResult, SuiteResult},
-        worker::Task,
+        worker::WorkerTask,
     },
     report::Verdict,
     stop_signal,
 };
 
-pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict, CommandError> {
-    let shards = ShardSet::read(&options.folders, &current_build_id()?);
+pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verdict, CommandError> {
+    let shards = ShardResults::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
     let Some(first) = shards.first_result() else {
         return Err(bad_input(format!(
@@ -35,7 +35,7 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
             problems.join("\n  ")
         )));
     };
-    let (fuzz, count) = (campaign_options(options, first)?, first.shards);
+    let (fuzz, count) = (fuzz_options_for_merge(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
     let mut suite = SuiteResult::default();
     results.iter_mut().filter_map(|result| result.suite.take()).for_each(|part| suite.add(part));
@@ -46,23 +46,29 @@ pub(in crate::cli::commands) fn merge_shards(options: &Merge) -> Result<Verdict,
     // The shards report the files that no longer fail, so the merge needs only the causes.
     campaign.rerun_known_failures()?;
     campaign.add_shard_results(results);
-    campaign.save_examples()?;
+    campaign.save_one_scenario_per_cause()?;
     // Shrinking takes minutes, and a job's time limit may kill the merge before it ends.
     write_reports(&campaign, &options.out)?;
     campaign.shrink_failures()?;
     write_reports(&campaign, &options.out)?;
-    ci::publish_summary(&options.out, &summary::render_campaign_markdown(&campaign.report_data()))?;
+    ci::publish_summary(
+        &options.out,
+        &summary::render_campaign_markdown(&campaign.to_campaign_result()),
+    )?;
     eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
     campaign.finish()?.to_command_result()
 }
 
 /// Rebuilds the `scenarios fuzz` options that `shard` ran with, taking the output and shrink options from `merge`.
-fn campaign_options(merge: &Merge, shard: &ShardResult) -> Result<Fuzz, CommandError> {
+fn fuzz_options_for_merge(
+    merge: &MergeArgs,
+    shard: &ShardResult,
+) -> Result<FuzzArgs, CommandError> {
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
         return Err(bad_input("the result file does not come from a fuzzing campaign"));
     };
-    Ok(Fuzz {
+    Ok(FuzzArgs {
         out: merge.out.join("found"),
         junit: Some(merge.out.join("junit.xml")),
         html: true,
@@ -87,23 +93,23 @@ impl Campaign<'_> {
             result.known.into_iter().for_each(|known| self.add_known_cause(known));
             failures.extend(result.found);
         }
-        failures.retain(|found| !self.count_known_failure(&found.attempt));
+        failures.retain(|found| !self.count_if_known_failure(&found.attempt));
         self.found = failures;
     }
 
     /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
-    fn save_examples(&mut self) -> Result<(), CommandError> {
+    fn save_one_scenario_per_cause(&mut self) -> Result<(), CommandError> {
         let examples: Vec<_> =
             group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {
             let seed = example.attempt.seed;
             let scenario = self.saved_scenario(seed)?;
             // An existing saved file keeps its name and its comments.
-            if !example.is_saved || self.saved_failures.scenario(seed) != Some(&scenario) {
+            if !example.is_saved || self.saved_failures.scenario_for_seed(seed) != Some(&scenario) {
                 self.write_scenario(seed, scenario.to_string(), None)?;
             }
             if let Some(page) = self.render_failure_page(&example, scenario.to_string())? {
-                self.write_page(seed, &page)?;
+                self.write_failure_html_report(seed, &page)?;
             }
             let file = self.scenario_path(seed);
             for found in self.found.iter_mut().filter(|found| found.attempt.seed == seed) {
@@ -122,9 +128,10 @@ impl Campaign<'_> {
         if found.attempt.lost {
             return Ok(None);
         }
-        let task = Task { scenario: Some(scenario), ..Task::from_seed(found.attempt.seed) };
+        let task =
+            WorkerTask { scenario: Some(scenario), ..WorkerTask::from_seed(found.attempt.seed) };
         let mut page = None;
-        let is_stopped = || stop_signal::received().is_some();
+        let is_stopped = || stop_signal::received_stop_signal().is_some();
         let ran = self.worker_pool().run(std::iter::once(task), is_stopped, |answer| {
             page = answer.page;
             true
@@ -134,7 +141,7 @@ impl Campaign<'_> {
 }
 
 fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandError> {
-    let shown = campaign.report_data();
+    let shown = campaign.to_campaign_result();
     let link = |seed| {
         let scenario = campaign.scenario_path(seed);
         let page = Path::new("found").join(scenario.file_name()?).with_extension("html");

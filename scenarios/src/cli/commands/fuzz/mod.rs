@@ -22,9 +22,9 @@ pub(super) use worker::worker_args;
 
 use self::{campaign::Campaign, generator::ScenarioGenerator, reports::CampaignOutcome};
 use super::{CommandError, bad_input};
-use crate::{cli::Fuzz, fuzz::worker::Task, report::Verdict, stop_signal};
+use crate::{cli::FuzzArgs, fuzz::worker::WorkerTask, report::Verdict, stop_signal};
 
-pub(super) fn run_fuzz(options: &Fuzz) -> Result<Verdict, CommandError> {
+pub(super) fn run_fuzz(options: &FuzzArgs) -> Result<Verdict, CommandError> {
     let generator = ScenarioGenerator::new(options)?;
     if options.worker {
         return Ok(worker::run_worker(options, &generator));
@@ -40,7 +40,7 @@ pub(super) fn run_fuzz(options: &Fuzz) -> Result<Verdict, CommandError> {
 }
 
 pub(super) fn run_campaign(
-    options: &Fuzz,
+    options: &FuzzArgs,
     role: CampaignRole,
 ) -> Result<CampaignOutcome, CommandError> {
     // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
@@ -49,7 +49,8 @@ pub(super) fn run_campaign(
     eprintln!("{}", crate::cli::output::campaign::campaign_name(options));
     let fixed = campaign.rerun_known_failures()?;
     let saved = campaign.saved_failure_tasks();
-    campaign.run(fixed, saved.into_iter().chain(shard_seeds(options).map(Task::from_seed)))?;
+    campaign
+        .run(fixed, saved.into_iter().chain(shard_seeds(options).map(WorkerTask::from_seed)))?;
     campaign.shrink_failures()?;
     campaign.finish()
 }
@@ -59,7 +60,7 @@ pub(super) fn selected_fault_kinds(
     only: &[String],
     without: &[String],
 ) -> Result<Vec<Fault>, CommandError> {
-    let mut all = Fault::kinds();
+    let mut all = Fault::one_of_each_kind();
     all.retain(|kind| kind.definition().is_drawn);
     filter_fault_kinds(all, only, without)
 }
@@ -69,7 +70,7 @@ fn filter_fault_kinds(
     only: &[String],
     without: &[String],
 ) -> Result<Vec<Fault>, CommandError> {
-    let known: Vec<String> = all.iter().map(Fault::kind).collect();
+    let known: Vec<String> = all.iter().map(Fault::kind_name).collect();
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {
             return Err(bad_input(format!(
@@ -79,7 +80,7 @@ fn filter_fault_kinds(
         }
     }
     let matches = |fault: &Fault, words: &[String]| {
-        let kind = fault.kind();
+        let kind = fault.kind_name();
         words.iter().any(|word| kind.contains(word.as_str()))
     };
     let selected =
@@ -87,7 +88,7 @@ fn filter_fault_kinds(
     Ok(all.into_iter().filter(selected).collect())
 }
 
-fn shard_seeds(options: &Fuzz) -> impl Iterator<Item = u64> + Send + use<> {
+fn shard_seeds(options: &FuzzArgs) -> impl Iterator<Item = u64> + Send + use<> {
     let (index, of, first) = (options.shard.index, options.shard.of, options.seed);
     let last = options.seed_count().map_or(u64::MAX, |count| first.saturating_add(count - 1));
     let next = move |seed: &u64| seed.checked_add(of).filter(|next| *next <= last);
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
     use crate::cli::{Cli, Command};
 
-    fn parse_options(arguments: &[&str]) -> Fuzz {
+    fn parse_options(arguments: &[&str]) -> FuzzArgs {
         let words = ["scenarios", "fuzz"].iter().chain(arguments);
         match Cli::try_parse_from(words).map(|cli| cli.command) {
             Ok(Command::Fuzz(options)) => options,

@@ -1,6 +1,6 @@
 //! Computes a fuzzing campaign's verdict, and writes its reports and shard result.
 
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{
     campaign::{Campaign, CampaignRole},
@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     cli::{
-        Fuzz,
-        commands::{CommandError, failed_to, outputs::write_output_file, save_report},
+        FuzzArgs,
+        commands::{CommandError, failed_to_error, outputs::write_output_file, save_report},
         output::{campaign as show, summary},
     },
     fuzz::{
@@ -43,7 +43,7 @@ impl CampaignOutcome {
 impl Campaign<'_> {
     pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
-        write_output_file("junit", path, &show::render_junit(&self.report_data()))
+        write_output_file("junit", path, &show::render_junit(&self.to_campaign_result()))
     }
 
     /// Writes the results so far to the shard's result file, for `scenarios merge`.
@@ -60,7 +60,7 @@ impl Campaign<'_> {
             shard: self.options.shard.index + 1,
             shards: self.options.shard.of,
             state: self.state,
-            wall_ms: u64::try_from(self.report_data().wall.as_millis()).unwrap_or(u64::MAX),
+            wall_ms: u64::try_from(self.to_campaign_result().wall.as_millis()).unwrap_or(u64::MAX),
             tally: self.tally.clone(),
             found: self.found.clone(),
             examples: examples.collect(),
@@ -68,7 +68,7 @@ impl Campaign<'_> {
             suite: suite.clone(),
         };
         let text = serde_json::to_string(&result)
-            .map_err(|error| failed_to(format!("encode the shard's result: {error}")))?;
+            .map_err(|error| failed_to_error(format!("encode the shard's result: {error}")))?;
         save_report(&result_file(folder, self.options.shard), &(text + "\n"))
     }
 
@@ -76,7 +76,7 @@ impl Campaign<'_> {
     pub(super) fn finish(self) -> Result<CampaignOutcome, CommandError> {
         self.write_junit_report()?;
         self.save_shard_result()?;
-        let shown = self.report_data();
+        let shown = self.to_campaign_result();
         if self.options.json {
             println!("{:#}", show::render_json(&shown));
         } else {
@@ -87,7 +87,7 @@ impl Campaign<'_> {
         Ok(CampaignOutcome { verdict, stopped, runs: self.tally.runs, found: self.found, notes })
     }
 
-    pub(super) fn report_data(&self) -> show::CampaignResult<'_> {
+    pub(super) fn to_campaign_result(&self) -> show::CampaignResult<'_> {
         let merged = match &self.role {
             CampaignRole::Merge(merged) => Some(merged),
             CampaignRole::Shard { .. } => None,
@@ -98,7 +98,7 @@ impl Campaign<'_> {
         if verdict == Verdict::Pass && merged.is_some_and(|it| !it.problems.is_empty()) {
             verdict = Verdict::Crash;
         }
-        if self.took.is_some() && self.has_tested_too_little() {
+        if self.took.is_some() && self.missed_coverage_target() {
             verdict = verdict.worse(Verdict::Liveness);
         }
         show::CampaignResult {
@@ -106,24 +106,24 @@ impl Campaign<'_> {
             found: &self.found,
             known: &self.known,
             merged,
-            wall: self.took.unwrap_or_else(|| wall_time() - self.began),
+            wall: self.took.unwrap_or_else(|| real_monotonic_time() - self.began),
             options: self.options,
             verdict,
-            stopped: stop_signal::received(),
+            stopped: stop_signal::received_stop_signal(),
         }
     }
 
-    fn has_tested_too_little(&self) -> bool {
-        let is_missed = |times| !self.tally.missing_targets(times).is_empty();
+    fn missed_coverage_target(&self) -> bool {
+        let is_missed = |times| !self.tally.undercovered_targets(times).is_empty();
         self.state == ShardState::NothingTested
             || self.options.until_reached.is_some_and(is_missed)
-            || (self.options.require_coverage && !self.tally.coverage.is_complete())
+            || (self.options.require_coverage && !self.tally.coverage.is_everything_covered())
     }
 }
 
 pub(super) fn current_build_id() -> Result<String, CommandError> {
     build_id().map_err(|error| {
-        failed_to(format!(
+        failed_to_error(format!(
             "read this program's executable to identify its build: {error}; make \
              it readable, or build it with BUILD_COMMIT set"
         ))
@@ -131,7 +131,7 @@ pub(super) fn current_build_id() -> Result<String, CommandError> {
 }
 
 /// Returns the `fuzz` arguments that are the same in every shard of a campaign, for `scenarios merge` to reuse.
-fn shard_common_args(options: &Fuzz) -> Vec<String> {
+fn shard_common_args(options: &FuzzArgs) -> Vec<String> {
     let given = [
         Some(format!("--seed={}", options.seed)),
         options.seed_count().map(|seeds| format!("--seeds={seeds}")),

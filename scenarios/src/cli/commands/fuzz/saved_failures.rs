@@ -11,7 +11,7 @@ use std::{
 use chaos::text;
 
 use crate::{
-    fuzz::{failure, worker::Task},
+    fuzz::{failure, worker::WorkerTask},
     scenario::{Scenario, parse},
 };
 
@@ -27,7 +27,7 @@ pub(super) struct SavedFailures {
 pub(super) struct KnownFailureFile {
     pub(super) path: PathBuf,
     pub(super) note: String,
-    pub(super) task: Task,
+    pub(super) task: WorkerTask,
     /// Whether the file's name differs from `fuzz-SEED.scenario`, the name under which the fuzzer saves failures.
     pub(super) is_renamed: bool,
 }
@@ -67,7 +67,8 @@ impl SavedFailures {
             };
             if let Some(note) = scenario.run_as.known.clone() {
                 let seed = named_seed.or(scenario.run_as.seed).unwrap_or(1);
-                let task = Task { tag: saved.known.len(), ..saved_scenario_task(seed, &scenario) };
+                let task =
+                    WorkerTask { tag: saved.known.len(), ..saved_scenario_task(seed, &scenario) };
                 let is_renamed = named_seed.is_none();
                 saved.known.push(KnownFailureFile { path, note, task, is_renamed });
             }
@@ -85,16 +86,20 @@ impl SavedFailures {
     }
 
     /// Returns a task for each saved scenario that is not marked `known to fail`.
-    pub(super) fn tasks(&self) -> Vec<Task> {
+    pub(super) fn regression_tasks(&self) -> Vec<WorkerTask> {
         let unmarked = self.by_seed.iter().filter(|(_, scenario)| scenario.run_as.known.is_none());
         unmarked.map(|(seed, scenario)| saved_scenario_task(*seed, scenario)).collect()
     }
 
-    pub(super) fn scenario(&self, seed: u64) -> Option<&Scenario> {
+    pub(super) fn scenario_for_seed(&self, seed: u64) -> Option<&Scenario> {
         self.by_seed.get(&seed)
     }
 }
 
-fn saved_scenario_task(seed: u64, scenario: &Scenario) -> Task {
-    Task { scenario: Some(scenario.to_string()), is_remembered: true, ..Task::from_seed(seed) }
+fn saved_scenario_task(seed: u64, scenario: &Scenario) -> WorkerTask {
+    WorkerTask {
+        scenario: Some(scenario.to_string()),
+        is_remembered: true,
+        ..WorkerTask::from_seed(seed)
+    }
 }

@@ -42,13 +42,13 @@ pub(super) enum ShardError {
 
 /// The result files of a sharded fuzzing campaign: those that can be merged, and the errors found in checking them.
 #[derive(Debug, Default)]
-pub(super) struct ShardSet {
+pub(super) struct ShardResults {
     /// Each result with its file, by shard number.
     pub(super) results: BTreeMap<u64, (PathBuf, ShardResult)>,
     pub(super) problems: Vec<ShardError>,
 }
 
-impl ShardSet {
+impl ShardResults {
     /// Reads all result files under `folders`, recursively. Only accepts results produced by `build`.
     pub(super) fn read(folders: &[PathBuf], build: &str) -> Self {
         let mut shards = Self::default();
@@ -191,7 +191,7 @@ mod tests {
             fs::create_dir(&folder).expect("created");
             fs::write(folder.join("result-1-of-2.json"), text).expect("written");
         }
-        ShardSet::read(&[root.path().to_owned()], "ours").problems
+        ShardResults::read(&[root.path().to_owned()], "ours").problems
     }
 
     #[test]
@@ -236,7 +236,7 @@ mod tests {
     fn consecutive_missing_shards_are_one_problem() {
         let only = ShardResult { shards: 100_000, ..shard_result(2) };
         let results = BTreeMap::from([(2, (PathBuf::new(), only))]);
-        let mut shards = ShardSet { results, problems: Vec::new() };
+        let mut shards = ShardResults { results, problems: Vec::new() };
         shards.check_completeness();
         let found = shards.problems;
         assert!(matches!(found[..], [Missing(_), MissingRange { first: 3, last: 100_000, .. }]));

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{
     campaign::{Campaign, worker_spawn_error},
@@ -34,14 +34,14 @@ impl Campaign<'_> {
         }
         let examples: Vec<_> =
             group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
-        let deadline = wall_time() + self.options.shrink_total.duration();
+        let deadline = real_monotonic_time() + self.options.shrink_total.duration();
         for found in examples {
             // Skip runs that killed or hung their worker: every attempt would do so again.
             let was_small = found.is_saved || found.tried > 0;
-            if found.attempt.lost || was_small || stop_signal::received().is_some() {
+            if found.attempt.lost || was_small || stop_signal::received_stop_signal().is_some() {
                 continue;
             }
-            let left = deadline.saturating_sub(wall_time());
+            let left = deadline.saturating_sub(real_monotonic_time());
             let shrunk = if left < MIN_SHRINK_TIME {
                 FuzzFailure { shrink_skipped: true, ..found }
             } else {

@@ -5,15 +5,15 @@
 use std::io::Write;
 
 use chaos::mutants::PlantedBug;
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::generator::ScenarioGenerator;
 use crate::{
-    cli::{Fuzz, commands::recording::RunRecording},
+    cli::{FuzzArgs, commands::recording::RunRecording},
     fuzz::{
         cpu::cpu_time,
         failure, run_with_listener,
-        worker::{Task, TaskResult},
+        worker::{TaskResult, WorkerTask},
     },
     report::{RunParameters, Verdict, run::WorldKind},
     scenario::parse,
@@ -28,7 +28,7 @@ pub(in crate::cli::commands) fn worker_args(planted: Option<&'static PlantedBug>
     arguments
 }
 
-pub(super) fn campaign_worker_args(options: &Fuzz) -> Vec<String> {
+pub(super) fn campaign_worker_args(options: &FuzzArgs) -> Vec<String> {
     let mut arguments = worker_args(options.planted);
     arguments.extend(ScenarioGenerator::command_line_args(options));
     if options.html {
@@ -39,9 +39,9 @@ pub(super) fn campaign_worker_args(options: &Fuzz) -> Vec<String> {
 }
 
 /// Runs tasks from standard input until standard input or standard output is closed.
-pub(super) fn run_worker(options: &Fuzz, generator: &ScenarioGenerator) -> Verdict {
+pub(super) fn run_worker(options: &FuzzArgs, generator: &ScenarioGenerator) -> Verdict {
     let lines = std::io::stdin().lines().map_while(Result::ok);
-    for task in lines.map_while(|line| serde_json::from_str::<Task>(&line).ok()) {
+    for task in lines.map_while(|line| serde_json::from_str::<WorkerTask>(&line).ok()) {
         let mut out = std::io::stdout().lock();
         let answer = run_task(options, generator, &task);
         let written = serde_json::to_writer(&mut out, &answer).is_ok() && writeln!(out).is_ok();
@@ -52,12 +52,12 @@ pub(super) fn run_worker(options: &Fuzz, generator: &ScenarioGenerator) -> Verdi
     Verdict::Pass
 }
 
-fn run_task(options: &Fuzz, generator: &ScenarioGenerator, task: &Task) -> TaskResult {
+fn run_task(options: &FuzzArgs, generator: &ScenarioGenerator, task: &WorkerTask) -> TaskResult {
     let cpu_before = cpu_time();
     let given = task.scenario.as_ref().and_then(|text| parse(text).ok());
     let is_given = given.is_some();
     let scenario = given.unwrap_or_else(|| generator.generate_scenario(task.seed));
-    let (mut recording, began) = (RunRecording::default(), wall_time());
+    let (mut recording, began) = (RunRecording::default(), real_monotonic_time());
     let (attempt, ran) = run_with_listener(&scenario, task.seed, options.planted, &mut |event| {
         if options.html {
             recording.record_event(event);
@@ -72,7 +72,7 @@ fn run_task(options: &Fuzz, generator: &ScenarioGenerator, task: &Task) -> TaskR
             etcd_version: scenario.cluster.version.to_string(),
             reproduce: failure::reproduce_command(&file, task.seed, options.planted),
         };
-        let report = recording.build_report(subject, ran, wall_time() - began);
+        let report = recording.build_report(subject, ran, real_monotonic_time() - began);
         let written = failure::with_failure_header(&scenario, &attempt, options.planted, is_given);
         recording.render_page(&report, &written)
     });

@@ -7,7 +7,7 @@ use crate::{
     cli::commands::recording::RunRecording,
     report::{
         Report, RunParameters,
-        run::{Episode, RunEvent, RunResult},
+        run::{Episode, RunEvent, RunOutcomeWithTrace},
     },
     scenario::{
         Expectation, Instruction, Scenario, ScenarioOptions, Span, Step, actions::cluster::CREATE,
@@ -30,7 +30,7 @@ impl CurrentEpisode {
     }
 
     /// Describes the current episode as scenario sentences. Empty before the first episode.
-    pub(super) fn describe(&self) -> Vec<String> {
+    pub(super) fn episode_summary_lines(&self) -> Vec<String> {
         let Some(episode) = &self.episode else { return Vec::new() };
         let cluster = &episode.cluster;
         let mut lines = vec![format!(
@@ -47,7 +47,7 @@ impl CurrentEpisode {
         mut self,
         beginning: &Scenario,
         subject: RunParameters,
-        ran: RunResult,
+        ran: RunOutcomeWithTrace,
         wall: Duration,
     ) -> (Scenario, String) {
         let seed = subject.seed;
@@ -66,7 +66,7 @@ impl CurrentEpisode {
 
 pub(super) fn creation_step(count: u32) -> Step {
     let expect = |within| Instruction::Expect(Expectation::Members { count, within });
-    let mut instructions = vec![CREATE.once()];
+    let mut instructions = vec![CREATE.to_instruction()];
     instructions.extend(Span::from_millis(600_000).map(expect));
     Step { title: "create".to_owned(), instructions }
 }

@@ -31,14 +31,14 @@ use crate::{
     },
     scenario::{
         Cluster, EtcdVersion, KubernetesSetup, Scenario, ScenarioOptions, Traffic, VolumeRetention,
-        actions::data::SCHEDULE_BACKUPS, cron_schedule, slot::Value,
+        actions::data::SCHEDULE_BACKUPS, cron_schedule, slot::SlotValue,
     },
     stop_signal, worlds,
 };
 
 const DEFAULT_ETCD_VERSION: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
 
-pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
+pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError> {
     validate_options(options)?;
     let kinds = selected_fault_kinds(&options.only, &options.without)?;
     let entered = worlds::prepare_world(options.world, options.etcd.as_deref(), &options.kube);
@@ -58,7 +58,7 @@ pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
         return Ok(report_already_finished(options, before));
     }
     let (subject, metrics) =
-        (describe_run(options, seed, version, soak.lasting), start_metrics_server(options)?);
+        (soak_run_parameters(options, seed, version, soak.lasting), start_metrics_server(options)?);
     let request = RunRequest {
         planted: options.planted,
         soak: Some(soak),
@@ -76,7 +76,7 @@ pub(super) fn run_soak(options: &cli::Soak) -> Result<Verdict, CommandError> {
     reporter.finish(ran)
 }
 
-fn report_already_finished(options: &cli::Soak, reached: SoakCheckpoint) -> Verdict {
+fn report_already_finished(options: &cli::SoakArgs, reached: SoakCheckpoint) -> Verdict {
     let (verdict, reason) = reached.failed.unzip();
     let verdict = verdict.unwrap_or(Verdict::Pass);
     if options.json {
@@ -95,7 +95,7 @@ fn report_already_finished(options: &cli::Soak, reached: SoakCheckpoint) -> Verd
     verdict
 }
 
-fn start_metrics_server(options: &cli::Soak) -> Result<SoakMetrics, CommandError> {
+fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandError> {
     let metrics = SoakMetrics::default();
     if let Some(address) = options.metrics {
         let address = metrics.serve(address).map_err(|error| {
@@ -124,8 +124,8 @@ fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 /// Builds the run parameters that reports show, including a command line that repeats this soak with its seed.
-fn describe_run(
-    options: &cli::Soak,
+fn soak_run_parameters(
+    options: &cli::SoakArgs,
     seed: u64,
     version: EtcdVersion,
     lasting: Duration,
@@ -151,7 +151,7 @@ fn describe_run(
 }
 
 fn soak_config(
-    options: &cli::Soak,
+    options: &cli::SoakArgs,
     seed: u64,
     kinds: Vec<Fault>,
     upgrades: Vec<EtcdVersion>,
@@ -182,9 +182,10 @@ fn upgrade_versions(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
 }
 
 /// Builds the scenario that creates the cluster and starts the clients before the first episode.
-fn initial_scenario(options: &cli::Soak, version: EtcdVersion) -> Scenario {
+fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
     let mut create = episode::creation_step(3);
-    let schedule = options.backups.map(|every| SCHEDULE_BACKUPS.with([Value::Span(every)]));
+    let schedule =
+        options.backups.map(|every| SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]));
     create.instructions.extend(schedule);
     Scenario {
         story: vec!["The initial cluster of a soak run.".to_owned()],
@@ -208,7 +209,7 @@ fn initial_scenario(options: &cli::Soak, version: EtcdVersion) -> Scenario {
     }
 }
 
-fn validate_options(options: &cli::Soak) -> Result<(), CommandError> {
+fn validate_options(options: &cli::SoakArgs) -> Result<(), CommandError> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
         "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
     } else if options.planted.is_some() && options.world != WorldKind::Sim {

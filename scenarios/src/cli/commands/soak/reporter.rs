@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use simulator::determinism::wall_time;
+use simulator::determinism::real_monotonic_time;
 
 use super::{
     checkpoint::SoakCheckpoint, episode::CurrentEpisode, journal::SoakJournal, metrics::SoakMetrics,
@@ -16,18 +16,18 @@ use crate::{
         self,
         commands::CommandError,
         memory_usage::memory_kib,
-        output::{format_seconds, progress::Progress},
+        output::{format_seconds, progress::ProgressSpinner},
     },
     report::{
         RunParameters, Verdict,
-        run::{Marker, MarkerKind, RunEvent, RunResult, SoakProgress, WorldKind},
+        run::{DiagramMarker, MarkerKind, RunEvent, RunOutcomeWithTrace, SoakProgress, WorldKind},
     },
     scenario::Scenario,
     stop_signal,
 };
 
 pub(super) struct SoakReporter<'a> {
-    options: &'a cli::Soak,
+    options: &'a cli::SoakArgs,
     subject: RunParameters,
     journal: Option<SoakJournal>,
     next: Duration,
@@ -41,12 +41,12 @@ pub(super) struct SoakReporter<'a> {
     /// The size of the largest database file since the last report, in bytes.
     database: i64,
     episode: CurrentEpisode,
-    progress: Progress,
+    progress: ProgressSpinner,
 }
 
 impl<'a> SoakReporter<'a> {
     pub(super) fn start(
-        options: &'a cli::Soak,
+        options: &'a cli::SoakArgs,
         subject: RunParameters,
         journal: Option<SoakJournal>,
         beginning: &'a Scenario,
@@ -58,7 +58,7 @@ impl<'a> SoakReporter<'a> {
             subject,
             journal,
             next: options.report_every.duration(),
-            began: wall_time(),
+            began: real_monotonic_time(),
             last: None,
             database: 0,
             beginning,
@@ -66,7 +66,7 @@ impl<'a> SoakReporter<'a> {
             before,
             metrics,
             episode: CurrentEpisode::default(),
-            progress: Progress::on_stderr(),
+            progress: ProgressSpinner::on_stderr(),
         };
         #[expect(clippy::disallowed_methods, reason = "users need the real date")]
         let now = jiff::Timestamp::now();
@@ -88,7 +88,7 @@ impl<'a> SoakReporter<'a> {
             "command": reproduce,
         });
         reporter.save_checkpoint();
-        reporter.log_record(&line, &text);
+        reporter.log_and_print_record(&line, &text);
         reporter
     }
 
@@ -97,7 +97,7 @@ impl<'a> SoakReporter<'a> {
         match event {
             RunEvent::Turned(reached) => {
                 self.database = self.database.max(reached.database);
-                let sum = self.before.with_progress(&reached, wall_time() - self.began);
+                let sum = self.before.with_progress(&reached, real_monotonic_time() - self.began);
                 self.reached = SoakCheckpoint { failed: self.reached.failed.take(), ..sum };
                 self.last = Some(reached.clone());
                 self.save_checkpoint();
@@ -120,11 +120,11 @@ impl<'a> SoakReporter<'a> {
         }
         // The `kube` world handles the signal itself, because it has to clean up first.
         if self.options.world != WorldKind::Kube
-            && let Some(signal) = stop_signal::received()
+            && let Some(signal) = stop_signal::received_stop_signal()
         {
             self.write_final_report();
             let line = json!({"what": "stopped", "by": signal.to_string()});
-            self.log_record(&line, &format!("STOPPED  by {signal}"));
+            self.log_and_print_record(&line, &format!("STOPPED  by {signal}"));
             let found = self.reached.failed.as_ref().map(|(verdict, _)| verdict.exit_code());
             std::process::exit(found.unwrap_or(signal.exit_code()).into());
         }
@@ -146,23 +146,23 @@ impl<'a> SoakReporter<'a> {
     }
 
     /// Saves and reports a violation immediately, because the process may be killed before the episode ends.
-    fn report_violation(&mut self, violation: &Marker) {
+    fn report_violation(&mut self, violation: &DiagramMarker) {
         if matches!(self.reached.failed, Some((Verdict::Safety, _))) {
             return;
         }
         let why = &violation.what;
-        let mut so_far = RunResult::crashed(why.clone(), violation.at);
+        let mut so_far = RunOutcomeWithTrace::from_crash(why.clone(), violation.at);
         so_far.outcome.verdict = Verdict::Safety;
         if let Err(error) = self.save_failed_episode(so_far) {
             eprintln!("{error}");
         }
         self.record_failure(Verdict::Safety, why);
-        let line = json!({"what": "violation", "reason": why, "episode": self.episode.describe()});
-        self.log_record(&line, &format!("VIOLATION  {why}"));
+        let line = json!({"what": "violation", "reason": why, "episode": self.episode.episode_summary_lines()});
+        self.log_and_print_record(&line, &format!("VIOLATION  {why}"));
     }
 
     /// Appends `line` to the soak log, and prints either `line` (with `--json`) or `text`.
-    fn log_record(&mut self, line: &Value, text: &str) {
+    fn log_and_print_record(&mut self, line: &Value, text: &str) {
         self.progress.clear();
         if let Some(journal) = &mut self.journal {
             journal.append_record(line);
@@ -217,15 +217,15 @@ impl<'a> SoakReporter<'a> {
             stall.as_secs_f64(),
             database as f64 / f64::from(1 << 20),
         );
-        if let Some(over) = self.exceeded_limit(memory, stall) {
+        if let Some(over) = self.describe_exceeded_limit(memory, stall) {
             line["over"] = over.clone().into();
             text = format!("{text}\n  over the limit: {over}");
             self.record_failure(Verdict::Liveness, &over);
         }
-        self.log_record(&line, &text);
+        self.log_and_print_record(&line, &text);
     }
 
-    fn exceeded_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
+    fn describe_exceeded_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
         let most = self.options.most_memory;
         let memory = memory.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
         if let Some((has, most)) = memory {
@@ -236,7 +236,7 @@ impl<'a> SoakReporter<'a> {
         Some(format!("no write was acknowledged for {seconds:.1} s; the limit is {limit}"))
     }
 
-    pub(super) fn finish(mut self, ran: RunResult) -> Result<Verdict, CommandError> {
+    pub(super) fn finish(mut self, ran: RunOutcomeWithTrace) -> Result<Verdict, CommandError> {
         self.write_final_report();
         let (outcome, interrupted) = (&ran.outcome, ran.outcome.interrupted);
         let (took, mut verdict, mut reason) =
@@ -249,7 +249,7 @@ impl<'a> SoakReporter<'a> {
             "verdict": verdict,
             "reason": reason,
             "said": outcome.said,
-            "episode": self.episode.describe(),
+            "episode": self.episode.episode_summary_lines(),
             "situations": outcome.situations,
             "world_s": took.as_secs(),
             "reproduce": self.subject.reproduce,
@@ -259,7 +259,7 @@ impl<'a> SoakReporter<'a> {
             let rule = outcome.violations.first().map(|it| it.describe_invariant());
             text.extend(rule.map(|rule| format!("rule: {rule}")));
             text.extend(outcome.said.iter().cloned());
-            text.extend(self.episode.describe());
+            text.extend(self.episode.episode_summary_lines());
             text.extend(self.save_failed_episode(ran)?);
         }
         // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
@@ -270,14 +270,14 @@ impl<'a> SoakReporter<'a> {
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
         text.push(format!("{label}  {took} world time, seed {seed}, etcd {version}"));
         text.push(format!("reproduce: {}", self.subject.reproduce));
-        self.log_record(&line, &text.join("\n"));
+        self.log_and_print_record(&line, &text.join("\n"));
         Ok(verdict)
     }
 
-    fn save_failed_episode(&self, ran: RunResult) -> Result<Vec<String>, CommandError> {
+    fn save_failed_episode(&self, ran: RunOutcomeWithTrace) -> Result<Vec<String>, CommandError> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
-        let wall = wall_time() - self.began;
+        let wall = real_monotonic_time() - self.began;
         let (scenario, page) =
             episode.into_scenario_and_page(self.beginning, self.subject.clone(), ran, wall);
         let name = format!("soak-{}", self.subject.seed);

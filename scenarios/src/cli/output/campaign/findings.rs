@@ -3,7 +3,7 @@
 use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
 use crate::fuzz::{
     failure::FuzzFailure,
-    group::{FailureGroup, KnownCause, group_by_cause},
+    group::{FailureGroup, KnownFailureCause, group_by_cause},
     shard::FailedScenario,
     stats::CampaignStats,
 };
@@ -23,7 +23,7 @@ pub(in crate::cli::output) struct FailureEntry {
 }
 
 impl FailureEntry {
-    pub(super) fn from_run(found: &FuzzFailure) -> Self {
+    pub(super) fn from_fuzz_failure(found: &FuzzFailure) -> Self {
         let attempt = &found.attempt;
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
@@ -44,8 +44,8 @@ impl FailureEntry {
         }
     }
 
-    fn from_group(group: &FailureGroup<'_>) -> Self {
-        let mut failure = Self::from_run(group.example);
+    fn from_failure_group(group: &FailureGroup<'_>) -> Self {
+        let mut failure = Self::from_fuzz_failure(group.example);
         failure.details.extend([format!("cause: {}", group.cause), format_seeds(&group.seeds)]);
         failure
     }
@@ -62,7 +62,7 @@ impl FailureEntry {
     }
 
     /// Returns the lines below the failure's name: the reason, the details and the command that reproduces it.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn detail_lines(&self) -> Vec<String> {
         let mut lines = vec![format!("{}: {}", self.verdict, self.reason)];
         lines.extend(self.details.iter().cloned());
         lines.push(format!("reproduce: {}", self.reproduce));
@@ -76,7 +76,7 @@ pub(in crate::cli::output) fn failure_entries(
     found: &[FuzzFailure],
 ) -> Vec<FailureEntry> {
     let scenarios = scenarios.iter().map(FailureEntry::from_scenario);
-    scenarios.chain(group_by_cause(found).iter().map(FailureEntry::from_group)).collect()
+    scenarios.chain(group_by_cause(found).iter().map(FailureEntry::from_failure_group)).collect()
 }
 
 fn format_seeds(seeds: &[u64]) -> String {
@@ -90,15 +90,15 @@ fn format_seeds(seeds: &[u64]) -> String {
     }
 }
 
-pub(in crate::cli::output) fn format_known_cause(known: &KnownCause) -> String {
-    let KnownCause { cause, file, note, .. } = known;
+pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> String {
+    let KnownFailureCause { cause, file, note, .. } = known;
     let seeds = format_seeds(&known.seeds);
     format!("known to fail: {note} ({file}): {}: {cause}; {seeds}", cause.verdict)
 }
 
 /// Returns one coverage line each for planner rules, actions, waiting reasons and faults.
 pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<String> {
-    let sections = tally.coverage.sections().map(|section| {
+    let sections = tally.coverage.coverage_by_category().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
         let mut line = format!("{reached} of {total} {} reached", section.title);
         let exempt: Vec<&str> = section.exempt.into_keys().collect();
@@ -128,13 +128,13 @@ impl CampaignResult<'_> {
 
     /// Returns errors of the fuzzing campaign as a whole: shards are missing from a merge, no run finished, or planner
     /// rules went untested despite `--require-coverage`. Excludes failed runs and missed fault coverage.
-    pub(in crate::cli::output) fn problems(&self) -> Vec<String> {
+    pub(in crate::cli::output) fn campaign_level_errors(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();
         if self.tally.runs == 0 && self.options.lasting.is_some() {
             problems.push(NOTHING_TESTED_MESSAGE.to_owned());
         }
-        let sections = self.tally.coverage.sections();
+        let sections = self.tally.coverage.coverage_by_category();
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();
         if self.options.require_coverage && missing > 0 {
             problems.push(format!(
@@ -147,7 +147,8 @@ impl CampaignResult<'_> {
 
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
-        let mut parts = vec![format!("{} of {} runs failed", tally.new_failures(), tally.runs)];
+        let mut parts =
+            vec![format!("{} of {} runs failed", tally.unexpected_failure_count(), tally.runs)];
         match group_by_cause(self.found).len() {
             0 => {}
             1 => parts.push("1 cause".to_owned()),

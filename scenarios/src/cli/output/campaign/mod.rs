@@ -10,12 +10,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use self::findings::FailureEntry;
-use super::{color::Colorizer, format_short_duration, junit, markup::escape};
+use super::{color::Colorizer, format_short_duration, junit, markup::escape_markup};
 use crate::{
-    cli::Fuzz,
+    cli::FuzzArgs,
     fuzz::{
         failure::FuzzFailure,
-        group::{KnownCause, group_by_cause},
+        group::{KnownFailureCause, group_by_cause},
         shard::MergeSummary,
         stats::CampaignStats,
     },
@@ -30,11 +30,11 @@ pub(crate) const NOTHING_TESTED_MESSAGE: &str =
 pub struct CampaignResult<'a> {
     pub tally: &'a CampaignStats,
     pub found: &'a [FuzzFailure],
-    pub known: &'a [KnownCause],
+    pub known: &'a [KnownFailureCause],
     /// Details about the merged shards. `None` unless this is the report of `scenarios merge`.
     pub merged: Option<&'a MergeSummary>,
     pub wall: Duration,
-    pub options: &'a Fuzz,
+    pub options: &'a FuzzArgs,
     pub verdict: Verdict,
     /// The signal that stopped the campaign early, if any.
     pub stopped: Option<StopSignal>,
@@ -45,17 +45,17 @@ impl CampaignResult<'_> {
         self.tally.runs_per_cpu_minute(self.wall, self.options.jobs)
     }
 
-    fn missing_situations(&self) -> Vec<&str> {
-        self.tally.missing_targets(self.options.until_reached.unwrap_or(1))
+    fn unreached_coverage_targets(&self) -> Vec<&str> {
+        self.tally.undercovered_targets(self.options.until_reached.unwrap_or(1))
     }
 }
 
 /// Returns the campaign's name, made of its seed range and shard.
 #[must_use]
-pub fn campaign_name(options: &Fuzz) -> String {
+pub fn campaign_name(options: &FuzzArgs) -> String {
     let last = options.seed_count().map(|count| options.seed.saturating_add(count - 1));
     let last = last.map_or("and up".to_owned(), |last| format!("to {last}"));
-    let Fuzz { seed, shard, .. } = options;
+    let FuzzArgs { seed, shard, .. } = options;
     format!("fuzz seeds {seed} {last}, shard {}/{}", shard.index + 1, shard.of)
 }
 
@@ -64,9 +64,10 @@ pub fn campaign_name(options: &Fuzz) -> String {
 pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     let CampaignResult { tally, options, .. } = campaign;
     let mut text = String::new();
-    let missing = campaign.missing_situations();
+    let missing = campaign.unreached_coverage_targets();
     if options.situations {
-        let planner = tally.coverage.sections().map(|section| (section.title, section.reached));
+        let planner =
+            tally.coverage.coverage_by_category().map(|section| (section.title, section.reached));
         for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
             text += &format!("{title} reached:\n");
             text.extend(reached.iter().map(|(name, count)| format!("  {count:>7}  {name}\n")));
@@ -78,9 +79,11 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     }
     text.extend(campaign.failures().iter().map(format_failure));
     let known = campaign.known.iter().map(findings::format_known_cause);
-    let notes = known.chain(findings::coverage_lines(tally)).chain(campaign.problems());
+    let notes =
+        known.chain(findings::coverage_lines(tally)).chain(campaign.campaign_level_errors());
     text.extend(notes.map(|note| note + "\n"));
-    let (reached, all) = (tally.target_count() - missing.len(), tally.target_count());
+    let (reached, all) =
+        (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
     let listed = if options.situations { "" } else { " (--situations lists them)" };
     text += &format!("{reached} of {all} situations reached{listed}\n");
     text += &format!(
@@ -102,17 +105,17 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
 /// Formats a failed run with the command that reproduces it.
 #[must_use]
 pub fn format_failed_run(found: &FuzzFailure) -> String {
-    format_failure(&FailureEntry::from_run(found))
+    format_failure(&FailureEntry::from_fuzz_failure(found))
 }
 
 fn format_failure(failure: &FailureEntry) -> String {
-    format!("{}: {}\n", failure.name, failure.lines().join("\n  "))
+    format!("{}: {}\n", failure.name, failure.detail_lines().join("\n  "))
 }
 
 #[must_use]
 pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
     let CampaignResult { tally, found, known, merged, wall, options, verdict, stopped } = campaign;
-    let [rules, actions, waiting_reasons] = tally.coverage.sections();
+    let [rules, actions, waiting_reasons] = tally.coverage.coverage_by_category();
     json!({
         "verdict": verdict,
         "exit_code": verdict.exit_code(),
@@ -125,8 +128,8 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
         "wall_s": wall.as_secs_f64(),
         "runs_per_core_minute": campaign.runs_per_core_minute().round(),
         "situations": tally.situations,
-        "to_reach": tally.target_count(),
-        "not_reached": campaign.missing_situations(),
+        "to_reach": tally.coverage_target_count(),
+        "not_reached": campaign.unreached_coverage_targets(),
         "failed": found,
         "causes": group_by_cause(found),
         "known": known,
@@ -138,7 +141,7 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
             "not_due": tally.landings.not_due,
             "landed_share": tally.landings.injected_fraction(),
         },
-        "problems": campaign.problems(),
+        "problems": campaign.campaign_level_errors(),
         "merged": merged.map(|it| {
             json!({ "joined": it.joined, "shards": it.shards, "scenarios": it.suite })
         }),
@@ -151,13 +154,13 @@ pub fn render_json(campaign: &CampaignResult<'_>) -> Value {
 pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     let CampaignResult { known, wall, options, .. } = campaign;
     let mut cases = String::new();
-    let mut problems = campaign.problems();
+    let mut problems = campaign.campaign_level_errors();
     // A campaign that is still running may yet reach the missing coverage.
     problems.retain(|_| campaign.verdict != Verdict::Pass);
     if !problems.is_empty() {
         problems.extend(findings::coverage_lines(campaign.tally));
     }
-    let missing = campaign.missing_situations();
+    let missing = campaign.unreached_coverage_targets();
     if options.until_reached.is_some() && !missing.is_empty() {
         problems.push(format!("not reached:\n{}", missing.join("\n")));
     }
@@ -166,11 +169,12 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     junit::write_test_case(&mut cases, "fuzz", "the campaign", took, problems.as_deref());
     let failures = campaign.failures();
     for failure in &failures {
-        let why = failure.lines().join("\n");
+        let why = failure.detail_lines().join("\n");
         junit::write_test_case(&mut cases, "fuzz", &failure.name, 0.0, Some(&why));
     }
     for known in *known {
-        let (name, message) = (escape(&known.file), escape(&findings::format_known_cause(known)));
+        let (name, message) =
+            (escape_markup(&known.file), escape_markup(&findings::format_known_cause(known)));
         cases += &format!(
             "    <testcase classname=\"fuzz\" name=\"{name}\" time=\"0.000\">\n      \
              <skipped message=\"{message}\"/>\n    </testcase>\n"
@@ -179,7 +183,7 @@ pub fn render_junit(campaign: &CampaignResult<'_>) -> String {
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n  <testsuite name=\"{}\" \
          tests=\"{}\" failures=\"{}\" time=\"{took:.3}\">\n{cases}  </testsuite>\n</testsuites>\n",
-        escape(&campaign_name(options)),
+        escape_markup(&campaign_name(options)),
         failures.len() + known.len() + 1,
         failures.len() + usize::from(problems.is_some()),
     )

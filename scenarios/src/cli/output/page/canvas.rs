@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::escape;
+use super::escape_markup;
 
 /// The width in pixels that is reserved for the lane names, left of the chart.
 const LEFT_MARGIN: f64 = 200.0;
@@ -68,7 +68,7 @@ impl Canvas {
             &format!("<line x1=\"{x:.1}\" y1=\"{y:.1}\" x2=\"{x2:.1}\" y2=\"{y2:.1}\" {style}/>\n");
     }
 
-    pub(super) fn draw_step_line(&mut self, points: &[Point], style: &str) {
+    pub(super) fn draw_staircase_line(&mut self, points: &[Point], style: &str) {
         let start = points.iter().take(1).map(|(x, y)| format!("M{x:.1} {y:.1}"));
         let steps = points.iter().skip(1).map(|(x, y)| format!(" H{x:.1} V{y:.1}"));
         let path: String = start.chain(steps).collect();
@@ -84,7 +84,7 @@ impl Canvas {
 
     /// Draws text, black and left-aligned unless `style` overrides that.
     pub(super) fn draw_text(&mut self, (x, y): Point, text: &str, style: &str) {
-        let text = escape(text);
+        let text = escape_markup(text);
         self.shapes += &format!("<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{text}</text>\n");
     }
 
@@ -94,7 +94,7 @@ impl Canvas {
         self.names.push(((self.right_edge() + 8.0, y), text.to_owned()));
     }
 
-    pub(super) fn finish(mut self, height: f64) -> String {
+    pub(super) fn into_svg_html(mut self, height: f64) -> String {
         for (end, name) in std::mem::take(&mut self.names) {
             self.draw_text(end, &name, "class=\"narrow\"");
         }
@@ -110,5 +110,5 @@ impl Canvas {
 }
 
 fn tooltip(hint: &str) -> String {
-    if hint.is_empty() { String::new() } else { format!("<title>{}</title>", escape(hint)) }
+    if hint.is_empty() { String::new() } else { format!("<title>{}</title>", escape_markup(hint)) }
 }

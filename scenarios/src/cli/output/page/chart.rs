@@ -29,7 +29,7 @@ const MAX_REASON_CHARS: usize = 150;
 
 pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> String {
     let end = report.took.max(Duration::from_secs(1));
-    let log = &log.since(from);
+    let log = &log.clipped_to_start_at(from);
     let mut drawing = ChartBuilder { canvas: Canvas::new(from, end), y: 0.0, from, end, log };
     drawing.draw_user_actions();
     let top = drawing.y;
@@ -45,7 +45,7 @@ pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> Str
     drawing.draw_violations(bottom);
     drawing.draw_failure(report, bottom);
     let height = drawing.y + 10.0;
-    drawing.canvas.finish(height) + &render_legend()
+    drawing.canvas.into_svg_html(height) + &render_legend()
 }
 
 /// Renders the legend as HTML outside the SVG, so that it wraps in a narrow window.
@@ -73,7 +73,7 @@ impl ChartBuilder<'_> {
     /// Draws the user's actions, each in the first row that has room for it.
     fn draw_user_actions(&mut self) {
         self.y = 34.0;
-        let marks = self.log.marks().iter();
+        let marks = self.log.action_and_violation_markers().iter();
         let done: Vec<_> = marks.filter(|it| it.about == MarkerKind::User).collect();
         let spans = done.iter().map(|mark| {
             let x = self.canvas.time_to_x(mark.at);
@@ -96,10 +96,10 @@ impl ChartBuilder<'_> {
         let names: BTreeSet<&str> = pods.map(String::as_str).collect();
         for name in names {
             let role = |snapshot: &ClusterSnapshot| snapshot.pods.get(name).copied();
-            for (from, to, role) in self.value_spans(role) {
+            for (from, to, role) in self.time_spans_of_equal_value(role) {
                 let Some((fill, label)) = role.map(role_style) else { continue };
                 let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
-                let hint = format!("{name}: {label}, {}", format_span(from, to));
+                let hint = format!("{name}: {label}, {}", format_time_range(from, to));
                 let size = (width, LANE_HEIGHT - 5.0);
                 self.canvas.draw_rect((x, self.y), size, fill, &hint);
             }
@@ -113,7 +113,7 @@ impl ChartBuilder<'_> {
     fn draw_quorum_margin(&mut self) {
         const PIXELS_PER_VOTER: f64 = 12.0;
         let zero = self.y + 3.0 * PIXELS_PER_VOTER;
-        for (from, to, margin) in self.value_spans(|snapshot| snapshot.margin) {
+        for (from, to, margin) in self.time_spans_of_equal_value(|snapshot| snapshot.margin) {
             let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
             let (height, fill, hint) = match margin {
                 None => {
@@ -149,13 +149,13 @@ impl ChartBuilder<'_> {
         let dashed = "stroke=\"#9aa3af\" stroke-width=\"1.5\" stroke-dasharray=\"4 3\"";
         let solid = "stroke=\"#2c7a3f\" stroke-width=\"2\"";
         for (value, style) in [(wanted, dashed), (ready, solid)] {
-            let spans = self.value_spans(value);
+            let spans = self.time_spans_of_equal_value(value);
             let height = |value: u32| zero - f64::from(value) * PIXELS_PER_MEMBER;
             let starts = spans.iter().map(|&(from, _, value)| (from, value));
             let points = starts.chain(spans.last().map(|&(_, to, value)| (to, value)));
             let points: Vec<_> =
                 points.map(|(at, value)| (self.canvas.time_to_x(at), height(value))).collect();
-            self.canvas.draw_step_line(&points, style);
+            self.canvas.draw_staircase_line(&points, style);
         }
         self.draw_horizontal_line(zero);
         self.canvas.draw_lane_name(zero, "READY (– – desired)");
@@ -172,12 +172,12 @@ impl ChartBuilder<'_> {
             let condition = |snapshot: &ClusterSnapshot| {
                 snapshot.conditions.iter().find(|it| it.kind == kind).cloned()
             };
-            for (from, to, condition) in self.value_spans(condition) {
+            for (from, to, condition) in self.time_spans_of_equal_value(condition) {
                 let Some(condition) = condition else { continue };
                 let fill = if condition.is_healthy() { "#d3ead9" } else { "#f5c6a8" };
                 let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
                 let Condition { reason, message, .. } = &condition;
-                let hint = format!("{reason}: {message}, {}", format_span(from, to));
+                let hint = format!("{reason}: {message}, {}", format_time_range(from, to));
                 self.canvas.draw_rect((x, self.y), (width, 12.0), fill, &hint);
                 if !condition.is_healthy() && width > text_width(reason) {
                     self.canvas.draw_text((x + 3.0, self.y + 9.5), reason, "fill=\"#7c2d12\"");
@@ -205,7 +205,7 @@ impl ChartBuilder<'_> {
         for (bar, row) in bars.iter().zip(rows) {
             let to = bar.to.unwrap_or(end);
             let (x, y) = (self.canvas.time_to_x(bar.from), self.y + row as f64 * 16.0);
-            let hint = format!("{}, {}", label(bar), format_span(bar.from, to));
+            let hint = format!("{}, {}", label(bar), format_time_range(bar.from, to));
             if to == bar.from {
                 self.canvas.draw_dot((x, y + 7.0), 5.0, "#d97706", &hint);
             } else {
@@ -226,7 +226,7 @@ impl ChartBuilder<'_> {
         let snapshots = self.log.snapshots();
         let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
         for snapshot in snapshots {
-            for (call, count) in super::writes::cluster_writes(snapshot) {
+            for (call, count) in super::writes::cluster_changing_write_counts(snapshot) {
                 made.entry(call).or_default().push((snapshot, count));
             }
         }
@@ -291,7 +291,7 @@ impl ChartBuilder<'_> {
     }
 
     fn draw_violations(&mut self, bottom: f64) {
-        let marks = self.log.marks().iter();
+        let marks = self.log.action_and_violation_markers().iter();
         let broken: Vec<_> = marks.filter(|it| it.about == MarkerKind::Violation).collect();
         for mark in broken {
             let x = self.canvas.time_to_x(mark.at);
@@ -320,7 +320,7 @@ impl ChartBuilder<'_> {
     }
 
     /// Groups consecutive snapshots with an equal `value` into `(start, end, value)` spans.
-    fn value_spans<T: PartialEq>(
+    fn time_spans_of_equal_value<T: PartialEq>(
         &self,
         value: impl Fn(&ClusterSnapshot) -> T,
     ) -> Vec<(Duration, Duration, T)> {
@@ -363,7 +363,7 @@ fn role_style(role: PodRole) -> (&'static str, &'static str) {
     }
 }
 
-fn format_span(from: Duration, to: Duration) -> String {
+fn format_time_range(from: Duration, to: Duration) -> String {
     format!("{} to {}", format_seconds(from), format_seconds(to))
 }
 

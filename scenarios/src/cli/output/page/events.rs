@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{escape, format_seconds};
-use crate::report::{Report, StepReport, TimelineEntry, TimelineKind};
+use super::{escape_markup, format_seconds};
+use crate::report::{Report, StepReport, TimelineEntry, TimelineEntrySource};
 
 const MAX_EXPANDED_EVENTS: usize = 40;
 
@@ -13,24 +13,24 @@ const EVENTS_BEFORE_VIOLATION: usize = 8;
 
 const MIN_REPEATS_TO_SUMMARIZE: usize = 10;
 
-pub(super) fn render_list(report: &Report) -> String {
+pub(super) fn render_events_by_step(report: &Report) -> String {
     let mut html = String::from("<section>\n<h2>What happened</h2>\n");
     write_repeat_counts(&mut html, &report.steps);
     for (index, step) in report.steps.iter().enumerate() {
         let is_last = index + 1 == report.steps.len();
         let folded = step.timeline.len().saturating_sub(MAX_EXPANDED_EVENTS);
         let (earlier, open) = step.timeline.split_at(folded);
-        html += &format!("<h3>{}</h3>\n", escape(&step.title));
+        html += &format!("<h3>{}</h3>\n", escape_markup(&step.title));
         if earlier.is_empty() {
-            html += &render_table(open);
+            html += &render_event_table(open);
         } else if is_last {
             html += &render_collapsed(&format!("{folded} earlier events"), earlier);
-            html += &render_table(open);
+            html += &render_event_table(open);
         } else {
             html += &render_collapsed(&format!("{} events", step.timeline.len()), &step.timeline);
         }
         if let Some(why) = &step.failed {
-            html += &format!("<p class=\"reason\">failed: {}</p>\n", escape(why));
+            html += &format!("<p class=\"reason\">failed: {}</p>\n", escape_markup(why));
         }
     }
     html + "</section>\n"
@@ -41,12 +41,13 @@ pub(super) fn render_events_before_violation(report: &Report) -> String {
     let Some(violation) = report.violations.first() else { return String::new() };
     let all = report.steps.iter().flat_map(|step| &step.timeline);
     let is_relevant = |it: &&TimelineEntry| {
-        it.at <= violation.at && !matches!(it.kind, TimelineKind::Status | TimelineKind::Violation)
+        it.at <= violation.at
+            && !matches!(it.kind, TimelineEntrySource::Status | TimelineEntrySource::Violation)
     };
     let mut last: Vec<TimelineEntry> =
         all.rev().filter(is_relevant).take(EVENTS_BEFORE_VIOLATION).cloned().collect();
     last.reverse();
-    format!("<h2>Just before the violation</h2>\n{}", render_table(&last))
+    format!("<h2>Just before the violation</h2>\n{}", render_event_table(&last))
 }
 
 fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
@@ -58,30 +59,30 @@ fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
         counts.into_iter().filter(|(_, count)| *count >= MIN_REPEATS_TO_SUMMARIZE).collect();
     often.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     for (what, count) in often {
-        *html += &format!("<p class=\"said\">{count} times: {}</p>\n", escape(what));
+        *html += &format!("<p class=\"said\">{count} times: {}</p>\n", escape_markup(what));
     }
 }
 
 fn render_collapsed(summary: &str, entries: &[TimelineEntry]) -> String {
-    format!("<details>\n<summary>{summary}</summary>\n{}</details>\n", render_table(entries))
+    format!("<details>\n<summary>{summary}</summary>\n{}</details>\n", render_event_table(entries))
 }
 
-fn render_table(entries: &[TimelineEntry]) -> String {
+fn render_event_table(entries: &[TimelineEntry]) -> String {
     let rows = entries.iter().map(|TimelineEntry { at, what, kind }| {
-        let (class, at, what) = (css_class(*kind), format_seconds(*at), escape(what));
+        let (class, at, what) = (css_class(*kind), format_seconds(*at), escape_markup(what));
         format!("<tr class=\"{class}\"><td>{at}</td><td>{what}</td></tr>\n")
     });
     format!("<table>\n{}</table>\n", rows.collect::<String>())
 }
 
-fn css_class(kind: TimelineKind) -> &'static str {
+fn css_class(kind: TimelineEntrySource) -> &'static str {
     match kind {
-        TimelineKind::Fault => "fault",
-        TimelineKind::User => "user",
-        TimelineKind::Operator => "operator",
-        TimelineKind::Violation => "violation",
-        TimelineKind::Status => "status",
-        TimelineKind::Other => "",
+        TimelineEntrySource::Fault => "fault",
+        TimelineEntrySource::User => "user",
+        TimelineEntrySource::Operator => "operator",
+        TimelineEntrySource::Violation => "violation",
+        TimelineEntrySource::Status => "status",
+        TimelineEntrySource::Other => "",
     }
 }
 
@@ -95,7 +96,7 @@ mod tests {
         let entry = |at| TimelineEntry {
             at: Duration::from_secs(at),
             what: format!("event {}", at % 2),
-            kind: TimelineKind::Other,
+            kind: TimelineEntrySource::Other,
         };
         StepReport {
             title: title.to_owned(),
@@ -111,8 +112,8 @@ mod tests {
     #[test]
     fn counts_repeats_and_collapses_early_events() {
         let steps = vec![sample_step("short", 5), sample_step("long", 100)];
-        let report = Report { steps, ..Report::sample() };
-        let html = render_list(&report);
+        let report = Report { steps, ..Report::example_for_tests() };
+        let html = render_events_by_step(&report);
         assert!(html.contains("53 times: event 0") && html.contains("52 times: event 1"), "{html}");
         assert!(html.contains("<summary>60 earlier events</summary>"), "{html}");
         let (_, open) = html.rsplit_once("</details>").expect("something is folded");

@@ -13,7 +13,7 @@ mod writes;
 
 use std::time::Duration;
 
-use super::{format_elapsed, format_seconds, markup::escape};
+use super::{format_elapsed, format_seconds, markup::escape_markup};
 use crate::{
     report::{POST_VIOLATION_PERIOD, Report, Verdict},
     scenario::Scenario,
@@ -34,32 +34,33 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
          content=\"width=device-width\">\n<title>{}</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>{} \
          <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">world {}, seed {}, etcd \
          {}, {} scenario time</p>\n",
-        escape(&title),
-        escape(&subject.scenario),
+        escape_markup(&title),
+        escape_markup(&subject.scenario),
         report.verdict.to_string().to_uppercase(),
-        escape(&subject.world),
+        escape_markup(&subject.world),
         subject.seed,
-        escape(&subject.etcd_version),
+        escape_markup(&subject.etcd_version),
         format_elapsed(report.took),
     );
     if let Some(reason) = &report.reason {
-        html += &format!("<p class=\"reason\">{}</p>\n", escape(reason));
+        html += &format!("<p class=\"reason\">{}</p>\n", escape_markup(reason));
     }
-    for line in report.explanation() {
-        html += &format!("<p class=\"said\">{}</p>\n", escape(&line));
+    for line in report.failure_explanation() {
+        html += &format!("<p class=\"said\">{}</p>\n", escape_markup(&line));
     }
-    html += &format!("<p>reproduce: <code>{}</code></p>\n", escape(&subject.reproduce));
+    html += &format!("<p>reproduce: <code>{}</code></p>\n", escape_markup(&subject.reproduce));
     html.push_str(&events::render_events_before_violation(report));
     let early = truncate_at_violation(report);
     html.push_str(&render_charts(report, early.as_ref(), log));
-    let until_violation = early.as_ref().map(|early| log.until(early.took));
-    html.push_str(&writes::render_table(until_violation.as_ref().unwrap_or(log)));
+    let until_violation = early.as_ref().map(|early| log.clipped_to_end_at(early.took));
+    html.push_str(&writes::render_operator_writes_table(until_violation.as_ref().unwrap_or(log)));
     html.push_str("<div class=\"columns\">\n");
-    html.push_str(&events::render_list(early.as_ref().unwrap_or(report)));
-    let text = escape(&scenario.to_string());
+    html.push_str(&events::render_events_by_step(early.as_ref().unwrap_or(report)));
+    let text = escape_markup(&scenario.to_string());
     html += &format!("<section>\n<h2>Scenario</h2>\n<pre>{text}</pre>\n</section>\n</div>\n");
     if early.is_some() {
-        let all = writes::render_table(log) + &events::render_list(report);
+        let all =
+            writes::render_operator_writes_table(log) + &events::render_events_by_step(report);
         let summary = "Full run, including events after the violation";
         html += &format!("<details>\n<summary>{summary}</summary>\n{all}</details>\n");
     }
@@ -87,7 +88,8 @@ fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> Strin
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match early {
         Some(early) => {
-            let (log, from) = (log.until(early.took), early.took.saturating_sub(DETAIL_CHART_SPAN));
+            let (log, from) =
+                (log.clipped_to_end_at(early.took), early.took.saturating_sub(DETAIL_CHART_SPAN));
             ("Up to the first violation".to_owned(), chart::render_chart(early, &log, from))
         }
         // A run barely longer than the detail window needs only one chart.
@@ -141,9 +143,9 @@ mod tests {
     use super::*;
     use crate::{
         report::{
-            RunParameters, StepReport, TimelineEntry, TimelineKind,
+            RunParameters, StepReport, TimelineEntry, TimelineEntrySource,
             log_capture::{LoggedPlan, LoggedPlans},
-            run::{ClusterSnapshot, Marker, MarkerKind, PodRole, RunEvent},
+            run::{ClusterSnapshot, DiagramMarker, MarkerKind, PodRole, RunEvent},
         },
         scenario::parse,
     };
@@ -152,13 +154,13 @@ mod tests {
         let entry = |at, what: &str| TimelineEntry {
             at: Duration::from_secs(at),
             what: what.to_owned(),
-            kind: TimelineKind::Fault,
+            kind: TimelineEntrySource::Fault,
         };
         Report {
             subject: RunParameters {
                 scenario: "a <b>".to_owned(),
                 reproduce: "scenarios run x --seed 7".to_owned(),
-                ..Report::sample().subject
+                ..Report::example_for_tests().subject
             },
             verdict: Verdict::Safety,
             reason: Some("one & two".to_owned()),
@@ -173,7 +175,7 @@ mod tests {
             }],
             said: vec!["status: Degraded=True: <why>".to_owned()],
             took: Duration::from_secs(10),
-            ..Report::sample()
+            ..Report::example_for_tests()
         }
     }
 
@@ -206,7 +208,7 @@ mod tests {
         for (at, about) in
             [(1, MarkerKind::User), (3, MarkerKind::FaultBegins), (8, MarkerKind::Violation)]
         {
-            log.record_event(&RunEvent::Marked(Marker {
+            log.record_event(&RunEvent::Marked(DiagramMarker {
                 at: Duration::from_secs(at),
                 about,
                 what: "a <thing>".to_owned(),

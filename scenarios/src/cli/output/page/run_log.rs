@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use crate::report::run::{ClusterSnapshot, Marker, MarkerKind, RunEvent};
+use crate::report::run::{ClusterSnapshot, DiagramMarker, MarkerKind, RunEvent};
 
 #[derive(Clone, Debug, Default)]
 pub struct RunLog {
     snapshots: Vec<ClusterSnapshot>,
     faults: Vec<FaultSpan>,
-    marks: Vec<Marker>,
+    marks: Vec<DiagramMarker>,
 }
 
 /// The time range during which a fault was active.
@@ -40,7 +40,7 @@ impl RunLog {
         }
     }
 
-    fn record_marker(&mut self, mark: &Marker) {
+    fn record_marker(&mut self, mark: &DiagramMarker) {
         let bar =
             |to| FaultSpan { from: mark.at, to, what: mark.what.clone(), whom: mark.whom.clone() };
         match mark.about {
@@ -57,7 +57,7 @@ impl RunLog {
     }
 
     #[must_use]
-    pub fn since(&self, from: Duration) -> Self {
+    pub fn clipped_to_start_at(&self, from: Duration) -> Self {
         let before = self.snapshots.iter().rfind(|it| it.at <= from);
         // Carry over the cluster state, but not the earlier writes.
         let first =
@@ -73,7 +73,7 @@ impl RunLog {
     }
 
     #[must_use]
-    pub fn until(&self, end: Duration) -> Self {
+    pub fn clipped_to_end_at(&self, end: Duration) -> Self {
         let faults = self.faults.iter().filter(|bar| bar.from <= end).cloned();
         let clip = |bar: FaultSpan| FaultSpan { to: bar.to.filter(|to| *to <= end), ..bar };
         Self {
@@ -97,7 +97,7 @@ impl RunLog {
 
     /// Returns the user actions and invariant violations.
     #[must_use]
-    pub fn marks(&self) -> &[Marker] {
+    pub fn action_and_violation_markers(&self) -> &[DiagramMarker] {
         &self.marks
     }
 }
@@ -111,7 +111,7 @@ mod tests {
         let mut log = RunLog::default();
         for &(second, about, what) in marks {
             let (at, what) = (Duration::from_secs(second), what.to_owned());
-            log.record_event(&RunEvent::Marked(Marker { at, about, what, whom: None }));
+            log.record_event(&RunEvent::Marked(DiagramMarker { at, about, what, whom: None }));
         }
         log
     }
@@ -125,7 +125,7 @@ mod tests {
             let snapshot = ClusterSnapshot { at: at(second), ready, ..ClusterSnapshot::default() };
             log.record_event(&RunEvent::Looked(Box::new(snapshot)));
         }
-        let end = log.since(at(10));
+        let end = log.clipped_to_start_at(at(10));
         let seen: Vec<_> = end.snapshots().iter().map(|it| (it.at, it.ready)).collect();
         assert_eq!(seen, [(at(10), 3), (at(20), 2)]);
         let faults: Vec<_> = end.faults().iter().map(|it| (it.from, it.to)).collect();

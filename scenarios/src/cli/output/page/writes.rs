@@ -1,12 +1,14 @@
 //! Renders the operator's write calls, each with the planner rule that caused it.
 
-use super::{escape, format_seconds, run_log::RunLog};
+use super::{escape_markup, format_seconds, run_log::RunLog};
 use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
 
 const MAX_EXPANDED_WRITES: usize = 15;
 
 /// Returns a snapshot's write calls with their counts. Skips Leases and Events, which do not change the cluster.
-pub(super) fn cluster_writes(snapshot: &ClusterSnapshot) -> impl Iterator<Item = (&str, u64)> {
+pub(super) fn cluster_changing_write_counts(
+    snapshot: &ClusterSnapshot,
+) -> impl Iterator<Item = (&str, u64)> {
     let writes = snapshot.writes.iter().map(|(call, count)| (call.as_str(), *count));
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
@@ -16,36 +18,38 @@ pub(super) fn cluster_writes(snapshot: &ClusterSnapshot) -> impl Iterator<Item =
 /// If the call carries out a planner action, names the rule that chose the action. For other writes, such as status
 /// updates, names all rules that were active since the previous observation.
 pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
-    let acting = plans.causing_call(call).into_iter();
+    let acting = plans.plans_causing(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
-    if let Some(rules) = join_names(acting.map(|(rule, action)| format!("{rule} ({action})"))) {
+    if let Some(rules) =
+        join_deduplicated_names(acting.map(|(rule, action)| format!("{rule} ({action})")))
+    {
         return Some(rules);
     }
-    let in_effect = plans.in_effect();
-    match join_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
+    let in_effect = plans.plans_in_effect();
+    match join_deduplicated_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
         Some(rules) => Some(format!("during: {rules}")),
         None => (!in_effect.is_empty()).then(|| "no rule was active".to_owned()),
     }
 }
 
-fn join_names(names: impl Iterator<Item = String>) -> Option<String> {
+fn join_deduplicated_names(names: impl Iterator<Item = String>) -> Option<String> {
     let mut names: Vec<String> = names.collect();
     names.dedup();
     (!names.is_empty()).then(|| names.join("; "))
 }
 
 /// Renders the table of writes. It is empty if no plans were logged, as when the operator is a separate process.
-pub(super) fn render_table(log: &RunLog) -> String {
+pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in log.snapshots() {
-        for (call, count) in cluster_writes(snapshot) {
+        for (call, count) in cluster_changing_write_counts(snapshot) {
             let rule = rule_for_call(call, &snapshot.plans);
             has_plans |= rule.is_some();
             rows.push(format!(
                 "<tr><td>{}</td><td>{count} × {}</td><td>{}</td></tr>\n",
                 format_seconds(snapshot.at),
-                escape(call),
-                escape(&rule.unwrap_or_default()),
+                escape_markup(call),
+                escape_markup(&rule.unwrap_or_default()),
             ));
         }
     }

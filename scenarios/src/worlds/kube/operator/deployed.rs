@@ -121,7 +121,7 @@ impl DeployedOperator {
     }
 
     /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
-    pub(super) async fn scale(&self, up: bool) -> WorldResult {
+    pub(super) async fn scale_to_zero_or_back(&self, up: bool) -> WorldResult {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
         let found =
@@ -131,7 +131,7 @@ impl DeployedOperator {
             let namespace = deployment.metadata.namespace.unwrap_or_default();
             let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
-            let replicas = target_replicas(&mut self.scaled.lock(), key, current, up);
+            let replicas = save_or_restore_replicas(&mut self.scaled.lock(), key, current, up);
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;
@@ -161,7 +161,7 @@ impl DeployedOperator {
 
 /// Returns the replica count to set on the Deployment `key`. When scaling down, saves `current` in `original` and
 /// returns 0. When scaling up, returns the saved count.
-fn target_replicas(
+fn save_or_restore_replicas(
     original: &mut BTreeMap<String, i32>,
     key: String,
     current: i32,
@@ -208,7 +208,7 @@ mod tests {
     fn scaling_down_twice_keeps_the_count_to_restore() {
         let mut original = BTreeMap::new();
         let mut scale =
-            |current, up| target_replicas(&mut original, "sys/op".to_owned(), current, up);
+            |current, up| save_or_restore_replicas(&mut original, "sys/op".to_owned(), current, up);
         assert_eq!([scale(2, false), scale(0, false)], [0, 0]);
         assert_eq!([scale(0, true), scale(2, true)], [2, 2]);
     }

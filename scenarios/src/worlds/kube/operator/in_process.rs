@@ -13,7 +13,7 @@ use operator::{
     tls::TlsClient,
 };
 use parking_lot::Mutex;
-use simulator::world::{CallCounter, ClientTap, Interceptor};
+use simulator::world::{CallCounter, ClientInstrumentation, Interceptor};
 use tokio::{
     runtime::{Handle, Runtime},
     time::sleep,
@@ -21,20 +21,20 @@ use tokio::{
 
 use super::RESTART_DELAY;
 use crate::worlds::{
-    failed_to,
     kube::{
-        connection::Connection,
+        connection::KubeConnection,
         pod_dialer::{ConnectionTimeouts, PodDialer},
     },
+    world_setup_error,
 };
 
 /// The same connection timeouts that the operator uses in production.
 const OPERATOR_TIMEOUTS: ConnectionTimeouts =
     ConnectionTimeouts { connect: CONNECT_TIMEOUT, keep_alive: KEEP_ALIVE_INTERVAL };
 
-pub(crate) struct InProcessOperator(Arc<OperatorRuntime>);
+pub(crate) struct InProcessOperator(Arc<InProcessOperatorState>);
 
-struct OperatorRuntime {
+struct InProcessOperatorState {
     config: kube::Config,
     namespace: String,
     dialer: Arc<PodDialer>,
@@ -47,7 +47,7 @@ struct OperatorRuntime {
     ended: Mutex<Option<String>>,
 }
 
-impl Drop for OperatorRuntime {
+impl Drop for InProcessOperatorState {
     fn drop(&mut self) {
         self.kill();
     }
@@ -55,12 +55,12 @@ impl Drop for OperatorRuntime {
 
 impl InProcessOperator {
     pub(super) fn start(
-        connection: &Connection,
+        connection: &KubeConnection,
         namespace: &str,
         dialer: &Arc<PodDialer>,
         interceptor: Arc<dyn Interceptor>,
     ) -> Result<Self, WorldSetupError> {
-        let operator = Self(Arc::new(OperatorRuntime {
+        let operator = Self(Arc::new(InProcessOperatorState {
             config: connection.config.clone(),
             namespace: namespace.to_owned(),
             dialer: Arc::clone(dialer),
@@ -71,7 +71,7 @@ impl InProcessOperator {
             ended: Mutex::default(),
         }));
         let started = operator.launch();
-        started.map_err(|why| failed_to("start the operator", why))?;
+        started.map_err(|why| world_setup_error("start the operator", why))?;
         Ok(operator)
     }
 
@@ -81,15 +81,15 @@ impl InProcessOperator {
     }
 
     pub(super) fn launch(&self) -> std::io::Result<()> {
-        OperatorRuntime::launch(&self.0)
+        InProcessOperatorState::launch(&self.0)
     }
 
     pub(super) fn call_counts(&self) -> CallCounts {
-        let counted = self.0.counter.calls();
+        let counted = self.0.counter.counts();
         CallCounts { kubernetes: counted.kubernetes, etcd: counted.etcd }
     }
 
-    pub(super) fn is_dead(&self) -> bool {
+    pub(super) fn is_stopped(&self) -> bool {
         self.0.running.lock().is_none()
     }
 
@@ -99,7 +99,7 @@ impl InProcessOperator {
     }
 }
 
-impl OperatorRuntime {
+impl InProcessOperatorState {
     fn kill(&self) {
         if let Some(runtime) = self.running.lock().take() {
             runtime.shutdown_background();
@@ -136,7 +136,7 @@ impl OperatorRuntime {
         let kube = kube.map_err(|error| error.to_string())?;
         let operator = Arc::downgrade(&self);
         let die = move || kill_and_schedule_restart(&operator);
-        let tap = ClientTap::new(self.counter.clone(), self.interceptor.clone(), die);
+        let tap = ClientInstrumentation::new(self.counter.clone(), self.interceptor.clone(), die);
         let backend = Backend {
             kube: tap.wrap_kube_client(&kube),
             etcd: Arc::new(InterceptingDialer { dialer: Arc::clone(&self.dialer), tap }),
@@ -151,14 +151,14 @@ impl OperatorRuntime {
 }
 
 /// Kills the operator when a fault triggers on one of its API calls, and restarts it after [`RESTART_DELAY`].
-fn kill_and_schedule_restart(operator: &Weak<OperatorRuntime>) {
+fn kill_and_schedule_restart(operator: &Weak<InProcessOperatorState>) {
     let Some(alive) = operator.upgrade() else { return };
     alive.kill();
     let operator = Weak::clone(operator);
     alive.runner.spawn(async move {
         sleep(RESTART_DELAY).await;
         let Some(operator) = operator.upgrade() else { return };
-        if let Err(why) = OperatorRuntime::launch(&operator) {
+        if let Err(why) = InProcessOperatorState::launch(&operator) {
             *operator.ended.lock() = Some(why.to_string());
         }
     });
@@ -167,7 +167,7 @@ fn kill_and_schedule_restart(operator: &Weak<OperatorRuntime>) {
 /// Connects to etcd members through the run's pod dialer, and passes the operator's requests through the interceptor.
 struct InterceptingDialer {
     dialer: Arc<PodDialer>,
-    tap: ClientTap,
+    tap: ClientInstrumentation,
 }
 
 impl Dial for InterceptingDialer {

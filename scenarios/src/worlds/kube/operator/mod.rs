@@ -24,8 +24,8 @@ use program::OperatorProcess;
 use simulator::world::Interceptor;
 use tokio::time::{Duration, sleep, timeout};
 
-use super::{OperatorChoice, connection::Connection, kube_setup_error, pod_dialer::PodDialer};
-use crate::worlds::failed_to;
+use super::{OperatorChoice, connection::KubeConnection, kube_setup_error, pod_dialer::PodDialer};
+use crate::worlds::world_setup_error;
 
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
@@ -42,7 +42,7 @@ impl Operator {
     /// pass through `interceptor`.
     pub(crate) async fn find_or_start(
         choice: &OperatorChoice,
-        connection: &Connection,
+        connection: &KubeConnection,
         namespace: &str,
         dialer: &Arc<PodDialer>,
         interceptor: Arc<dyn Interceptor>,
@@ -91,7 +91,7 @@ impl Operator {
 
     pub(crate) async fn stop(&self) -> WorldResult {
         match self {
-            Self::Deployed(operator) => return operator.scale(false).await,
+            Self::Deployed(operator) => return operator.scale_to_zero_or_back(false).await,
             Self::InProcess(operator) => operator.kill(),
             Self::Program(operator) => operator.kill(),
         }
@@ -100,7 +100,7 @@ impl Operator {
 
     pub(crate) async fn start(&self) -> WorldResult {
         let started = match self {
-            Self::Deployed(operator) => return operator.scale(true).await,
+            Self::Deployed(operator) => return operator.scale_to_zero_or_back(true).await,
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
@@ -134,8 +134,8 @@ impl Operator {
         }
     }
 
-    pub(crate) fn is_dead(&self) -> bool {
-        matches!(self, Self::InProcess(operator) if operator.is_dead())
+    pub(crate) fn is_in_process_and_stopped(&self) -> bool {
+        matches!(self, Self::InProcess(operator) if operator.is_stopped())
     }
 
     /// Returns the IPs of the operator's pods; empty if it runs on this machine.
@@ -176,7 +176,7 @@ async fn check_crd_installed(
 
 async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
-    let crd = operator::crd();
+    let crd = operator::cluster_crd();
     let name = crd.metadata.name.clone().unwrap_or_default();
     let doing = format!("install the CRD {name}");
     let failed = |error: kube::Error| kube_setup_error(&doing, &error);
@@ -195,6 +195,6 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     };
     match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
         Ok(result) => result.map_err(failed),
-        Err(_) => Err(failed_to(&doing, "timed out waiting for the CRD to be Established")),
+        Err(_) => Err(world_setup_error(&doing, "timed out waiting for the CRD to be Established")),
     }
 }

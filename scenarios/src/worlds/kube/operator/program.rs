@@ -11,7 +11,7 @@ use chaos::world::WorldSetupError;
 use parking_lot::Mutex;
 use tempfile::NamedTempFile;
 
-use crate::worlds::kube::connection::Connection;
+use crate::worlds::kube::connection::KubeConnection;
 
 pub(crate) struct OperatorProcess {
     path: PathBuf,
@@ -30,7 +30,7 @@ impl Drop for OperatorProcess {
 impl OperatorProcess {
     pub(super) fn start(
         path: &Path,
-        connection: &Connection,
+        connection: &KubeConnection,
         namespace: &str,
     ) -> Result<Self, WorldSetupError> {
         let failed = |why: &dyn std::fmt::Display| {

@@ -50,7 +50,7 @@ impl ApiServer {
     }
 
     /// Enforces the policy against ownerless pods, with the status code and message of a ValidatingAdmissionPolicy.
-    pub(super) fn check_policies(&self, r: &Resource, object: &Value) -> ApiResult<()> {
+    pub(super) fn check_pod_owner_policy(&self, r: &Resource, object: &Value) -> ApiResult<()> {
         let has_owner = !object.items("/metadata/ownerReferences").is_empty();
         if !self.add_ons.owned_pods_only || r.id != PODS.id || has_owner {
             return Ok(());

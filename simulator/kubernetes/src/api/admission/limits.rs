@@ -10,11 +10,11 @@ use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource,
         admission::usage::{
-            ResourceAmounts, containers, effective_pod_resources, parse_resource_list,
+            ResourceAmounts, all_containers, effective_pod_resources, parse_resource_list,
         },
-        error::aggregate,
+        error::join_error_messages,
         metadata::ensure_object,
-        quantity::Amount,
+        quantity::ParsedQuantity,
         resource::LIMIT_RANGES,
     },
     object::Meta,
@@ -26,7 +26,7 @@ const LIMIT_RANGER_ANNOTATION: &str = "kubernetes.io/limit-ranger";
 pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     let (mut limits, mut requests) = (Map::new(), Map::new());
     for range in api.store.list(&LIMIT_RANGES.id, Some(pod.namespace())) {
-        for limit in limits_of_type(range, "Container") {
+        for limit in limit_range_items_of_type(range, "Container") {
             let given = |field: &str| limit[field].as_object().cloned().unwrap_or_default();
             // The first LimitRange that sets a default wins.
             for (name, amount) in given("default") {
@@ -75,20 +75,27 @@ fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec
     missing
 }
 
-fn limits_of_type<'a>(range: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
+fn limit_range_items_of_type<'a>(
+    range: &'a Value,
+    kind: &'a str,
+) -> impl Iterator<Item = &'a Value> {
     let limits = range["spec"]["limits"].as_array().into_iter().flatten();
     limits.filter(move |limit| limit["type"] == kind)
 }
 
 impl ApiServer {
-    pub(super) fn check_limits(&self, r: &Resource, object: &Value) -> ApiResult<()> {
+    pub(super) fn check_limit_ranges(&self, r: &Resource, object: &Value) -> ApiResult<()> {
         let Some(check) = r.rules.limits else {
             return Ok(());
         };
         for range in self.store.list(&LIMIT_RANGES.id, Some(object.namespace())) {
             let violations = check(range, &object["spec"]);
             if !violations.is_empty() {
-                return Err(ApiError::forbidden(r, object.name(), aggregate(&violations)));
+                return Err(ApiError::forbidden(
+                    r,
+                    object.name(),
+                    join_error_messages(&violations),
+                ));
             }
         }
         Ok(())
@@ -103,7 +110,7 @@ pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
         };
         match limit["type"].as_str() {
             Some("Container") => {
-                for container in containers(spec) {
+                for container in all_containers(spec) {
                     let amounts = |part: &str| parse_resource_list(&container["resources"][part]);
                     check(&amounts("requests"), &amounts("limits"));
                 }
@@ -122,7 +129,7 @@ pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
 pub(crate) fn claim_violations(range: &Value, spec: &Value) -> Vec<String> {
     let requests = parse_resource_list(&spec["resources"]["requests"]);
     let mut violations = Vec::new();
-    for limit in limits_of_type(range, "PersistentVolumeClaim") {
+    for limit in limit_range_items_of_type(range, "PersistentVolumeClaim") {
         LimitCheck { limit, requests: &requests, limits: &requests }
             .collect_violations(&mut violations);
     }
@@ -139,11 +146,11 @@ struct LimitCheck<'a> {
 impl LimitCheck<'_> {
     fn collect_violations(&self, violations: &mut Vec<String>) {
         for (name, least) in parse_resource_list(&self.limit["min"]) {
-            let too_little = |amount: &Amount| *amount < least;
+            let too_little = |amount: &ParsedQuantity| *amount < least;
             violations.extend(self.bound_violation("minimum", &name, least, too_little, "request"));
         }
         for (name, most) in parse_resource_list(&self.limit["max"]) {
-            let too_much = |amount: &Amount| *amount > most;
+            let too_much = |amount: &ParsedQuantity| *amount > most;
             violations.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
@@ -158,8 +165,8 @@ impl LimitCheck<'_> {
         &self,
         bound: &str,
         name: &str,
-        enforced: Amount,
-        breaks: impl Fn(&Amount) -> bool,
+        enforced: ParsedQuantity,
+        breaks: impl Fn(&ParsedQuantity) -> bool,
         required: &str,
     ) -> Option<String> {
         let kind = self.limit["type"].as_str().unwrap_or_default();

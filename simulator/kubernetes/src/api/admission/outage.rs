@@ -7,14 +7,14 @@ use crate::api::{ApiError, ApiResult, ApiServer};
 
 /// The reason that the API server rejects writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outage {
+pub enum WriteOutage {
     /// The API server's own etcd is not accepting writes.
     Storage,
     /// Writes are rejected because an admission webhook with `failurePolicy: Fail` is down.
     Webhook,
 }
 
-impl Outage {
+impl WriteOutage {
     #[must_use]
     pub fn to_api_error(self) -> ApiError {
         match self {
@@ -31,12 +31,12 @@ impl Outage {
 
 impl ApiServer {
     /// Starts rejecting writes from the controllers and the scheduler.
-    pub fn begin_outage(&mut self, outage: Outage) {
+    pub fn begin_outage(&mut self, outage: WriteOutage) {
         self.outages.push(outage);
     }
 
     /// Ends an outage. Controllers retry when their backoff expires.
-    pub fn end_outage(&mut self, outage: Outage) {
+    pub fn end_outage(&mut self, outage: WriteOutage) {
         self.outages.retain(|it| *it != outage);
     }
 

@@ -11,7 +11,7 @@ use super::usage::{self, ResourceAmounts, parse_resource_list};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource,
-        quantity::Amount,
+        quantity::ParsedQuantity,
         resource::{PODS, RESOURCE_QUOTAS},
         storage::write::WriteContext,
     },
@@ -37,12 +37,14 @@ impl ApiServer {
         if quotas.is_empty() {
             return Ok(());
         }
-        let mut increase = usage::object_usage(r, object);
-        for (name, amount) in live.map(|live| usage::object_usage(r, live)).unwrap_or_default() {
+        let mut increase = usage::object_quota_usage(r, object);
+        for (name, amount) in
+            live.map(|live| usage::object_quota_usage(r, live)).unwrap_or_default()
+        {
             let known = increase.entry(name).or_default();
             *known = known.minus(amount);
         }
-        increase.retain(|_, amount| *amount > Amount::default());
+        increase.retain(|_, amount| *amount > ParsedQuantity::default());
         let reject = |why: String| ApiError::forbidden(r, object.name(), why);
         let mut charged = Vec::new();
         for quota in &quotas {
@@ -71,7 +73,7 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let limits = REQUIRED_CONTAINER_RESOURCES.into_iter();
     for name in limits.filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
-        for container in usage::containers(spec) {
+        for container in usage::all_containers(spec) {
             if container["resources"][part].get(resource).is_none() {
                 let container = container["name"].as_str().unwrap_or_default();
                 missing.entry(name).or_default().push(container);
@@ -95,14 +97,15 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
 fn add_to_quota_usage(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);
-    let counted: Vec<(&String, &Amount)> =
+    let counted: Vec<(&String, &ParsedQuantity)> =
         increase.iter().filter(|(name, _)| hard.contains_key(*name)).collect();
     if counted.is_empty() {
         return Ok(None);
     }
     let name = quota.name();
-    let after =
-        |name: &String, amount: &Amount| used.get(name).copied().unwrap_or_default().plus(*amount);
+    let after = |name: &String, amount: &ParsedQuantity| {
+        used.get(name).copied().unwrap_or_default().plus(*amount)
+    };
     let over = counted.iter().filter(|(name, amount)| after(name, amount) > hard[*name]);
     let exceeded: Vec<&String> = over.map(|(name, _)| *name).collect();
     if !exceeded.is_empty() {

@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::api::{ApiServer, Resource, quantity::Amount};
+use crate::api::{ApiServer, Resource, quantity::ParsedQuantity};
 
-pub(crate) type ResourceAmounts = BTreeMap<String, Amount>;
+pub(crate) type ResourceAmounts = BTreeMap<String, ParsedQuantity>;
 
 /// Parses a `ResourceList`, skipping invalid quantities.
 pub(crate) fn parse_resource_list(list: &Value) -> ResourceAmounts {
     let entries = list.as_object().into_iter().flatten();
     entries
-        .filter_map(|(name, text)| Some((name.clone(), Amount::parse(text.as_str()?)?)))
+        .filter_map(|(name, text)| Some((name.clone(), ParsedQuantity::parse(text.as_str()?)?)))
         .collect()
 }
 
 /// Returns the containers of a pod spec, followed by its init containers.
-pub(crate) fn containers(spec: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
     let lists = [&spec["containers"], &spec["initContainers"]];
     lists.into_iter().filter_map(Value::as_array).flatten()
 }
@@ -44,22 +44,25 @@ pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmoun
 }
 
 /// Returns the quota usage of one object, including its object count.
-pub(super) fn object_usage(r: &Resource, object: &Value) -> ResourceAmounts {
+pub(super) fn object_quota_usage(r: &Resource, object: &Value) -> ResourceAmounts {
     let mut used = (r.rules.uses)(object);
-    used.insert(format!("count/{r}"), Amount::from_count(1));
+    used.insert(format!("count/{r}"), ParsedQuantity::from_count(1));
     used
 }
 
-pub(crate) fn single_unit_usage(name: &str) -> ResourceAmounts {
-    ResourceAmounts::from([(name.to_owned(), Amount::from_count(1))])
+pub(crate) fn quota_usage_of_one(name: &str) -> ResourceAmounts {
+    ResourceAmounts::from([(name.to_owned(), ParsedQuantity::from_count(1))])
 }
 
 #[must_use]
-pub(crate) fn namespace_usage(api: &ApiServer, namespace: &str) -> BTreeMap<String, Amount> {
+pub(crate) fn namespace_usage(
+    api: &ApiServer,
+    namespace: &str,
+) -> BTreeMap<String, ParsedQuantity> {
     let mut total = ResourceAmounts::new();
     for r in api.resources().iter().filter(|r| r.namespaced) {
         for object in api.store.list(&r.id, Some(namespace)) {
-            for (name, amount) in object_usage(r, object) {
+            for (name, amount) in object_quota_usage(r, object) {
                 let known = total.entry(name).or_default();
                 *known = known.plus(amount);
             }

@@ -9,29 +9,29 @@ use serde_json::{Value, json};
 
 use crate::api::{
     condition,
-    error::aggregate,
+    error::join_error_messages,
     metadata::{ensure_object, set_or_remove},
 };
 
 /// A CRD's `Terminating` condition (status, reason, message) while its custom resources await deletion.
-pub(super) const DELETION_PENDING: [&str; 3] = [
+pub(super) const CONDITION_DELETION_PENDING: [&str; 3] = [
     "True",
     "InstanceDeletionPending",
     "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon",
 ];
-pub(super) const DELETION_IN_PROGRESS: [&str; 3] =
+pub(super) const CONDITION_DELETION_IN_PROGRESS: [&str; 3] =
     ["True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"];
-pub(super) const DELETION_UNCONFIRMED: [&str; 3] = [
+pub(super) const CONDITION_DELETION_UNCONFIRMED: [&str; 3] = [
     "True",
     "InstanceDeletionCheck",
     "could not confirm zero CustomResources remaining: context deadline exceeded",
 ];
-pub(super) const DELETION_COMPLETED: [&str; 3] =
+pub(super) const CONDITION_DELETION_COMPLETED: [&str; 3] =
     ["False", "InstanceDeletionCompleted", "removed all instances"];
-pub(super) const NEVER_ESTABLISHED: [&str; 3] =
+pub(super) const CONDITION_NEVER_ESTABLISHED: [&str; 3] =
     ["False", "NeverEstablished", "resource was never established"];
 
-pub(crate) fn initial_status(definition: &Value) -> Value {
+pub(crate) fn initial_crd_status(definition: &Value) -> Value {
     json!({
         "conditions": null, "acceptedNames": {"plural": "", "kind": ""},
         "storedVersions": stored_versions(definition),
@@ -60,13 +60,13 @@ pub(super) fn set_condition(definition: &mut Value, kind: &str, state: [&str; 3]
         *conditions = json!([]);
     }
     if let Value::Array(conditions) = conditions {
-        condition::set(conditions, new, now);
+        condition::upsert_condition(conditions, new, now);
     }
 }
 
 /// Accepts those of a CRD's names that no other CRD in its API group uses. Returns the CRD with its updated status, or
 /// `None` if the status is unchanged.
-pub(super) fn reconcile_names<'a>(
+pub(super) fn reconcile_accepted_names<'a>(
     definition: &Value,
     group: impl Iterator<Item = &'a Value>,
     now: Timestamp,
@@ -76,7 +76,7 @@ pub(super) fn reconcile_names<'a>(
     if desired == current {
         return None;
     }
-    let taken = UsedNames::from_group(group);
+    let taken = AcceptedCrdNames::from_group(group);
     let (accepted, conflict) = taken.accept_names(desired, current);
     let mut updated = definition.clone();
     updated["status"]["acceptedNames"] = accepted;
@@ -85,7 +85,7 @@ pub(super) fn reconcile_names<'a>(
         Some((reason, message)) => ["False", *reason, message.as_str()],
     };
     set_condition(&mut updated, "NamesAccepted", names, now);
-    if !condition::is_true(definition, "Established") {
+    if !condition::has_true_condition(definition, "Established") {
         let established = match conflict {
             None => ["False", "Installing", "the initial names have been accepted"],
             Some(_) => ["False", "NotAccepted", "not all names are accepted"],
@@ -97,12 +97,12 @@ pub(super) fn reconcile_names<'a>(
 
 /// The resource and kind names already accepted in an API group.
 #[derive(Default)]
-struct UsedNames {
+struct AcceptedCrdNames {
     resources: BTreeSet<String>,
     kinds: BTreeSet<String>,
 }
 
-impl UsedNames {
+impl AcceptedCrdNames {
     fn from_group<'a>(group: impl Iterator<Item = &'a Value>) -> Self {
         let mut taken = Self::default();
         for definition in group {
@@ -132,11 +132,11 @@ impl UsedNames {
             ("kind", "KindConflict", &self.kinds),
             ("listKind", "ListKindConflict", &self.kinds),
         ] {
-            let conflicts = name_conflicts(&desired[field], &current[field], known);
+            let conflicts = name_conflict_messages(&desired[field], &current[field], known);
             if conflicts.is_empty() {
                 set_or_remove(ensure_object(&mut accepted), field, desired.get(field).cloned());
             } else {
-                conflict = Some((reason, aggregate(&conflicts)));
+                conflict = Some((reason, join_error_messages(&conflicts)));
             }
         }
         let categories = desired.get("categories").cloned();
@@ -145,7 +145,11 @@ impl UsedNames {
     }
 }
 
-fn name_conflicts(desired: &Value, current: &Value, taken: &BTreeSet<String>) -> Vec<String> {
+fn name_conflict_messages(
+    desired: &Value,
+    current: &Value,
+    taken: &BTreeSet<String>,
+) -> Vec<String> {
     let names = |value: &Value| -> Vec<String> {
         let list = value.as_array().into_iter().flatten();
         let all = list.chain([value]).filter_map(Value::as_str);

@@ -11,7 +11,8 @@ use tokio::sync::watch;
 
 use super::{
     conditions::{
-        self, DELETION_COMPLETED, DELETION_IN_PROGRESS, DELETION_UNCONFIRMED, NEVER_ESTABLISHED,
+        self, CONDITION_DELETION_COMPLETED, CONDITION_DELETION_IN_PROGRESS,
+        CONDITION_DELETION_UNCONFIRMED, CONDITION_NEVER_ESTABLISHED,
     },
     queue::QueuedCrd,
 };
@@ -28,10 +29,10 @@ use crate::{
 };
 
 /// Interval between checks for remaining objects of a terminating CRD.
-const CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
-const CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// [`ApiServer::install_crd`] makes a CRD look this old, because creates are delayed while their CRD is new.
-const INSTALL_BACKDATE_PERIOD: SignedDuration = SignedDuration::from_secs(10);
+const INSTALLED_CRD_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
     /// Creates a CRD and establishes it, so that its kind is served immediately.
@@ -39,13 +40,13 @@ impl ApiServer {
     /// # Errors
     /// Fails if the CRD already exists or is invalid.
     pub fn install_crd(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
-        self.create(now - INSTALL_BACKDATE_PERIOD, "kubectl", &DEFINITIONS, definition)?;
-        self.step(now);
+        self.create(now - INSTALLED_CRD_AGE, "kubectl", &DEFINITIONS, definition)?;
+        self.reconcile_due_crds(now);
         Ok(())
     }
 
     /// Reconciles all CRDs that are due at `now`.
-    pub fn step(&mut self, now: Timestamp) {
+    pub fn reconcile_due_crds(&mut self, now: Timestamp) {
         while let Some((name, task)) = self.crd_queue.pop_due(now) {
             let writer = WriteContext::new(task.due, "kube-apiserver");
             self.reconcile_crd(&writer, &name, task);
@@ -54,7 +55,7 @@ impl ApiServer {
 
     /// Subscribes to the time at which the CRD controllers next have work. The value is `None` while they are idle.
     #[must_use]
-    pub fn due(&self) -> watch::Receiver<Option<Timestamp>> {
+    pub fn subscribe_crd_due_time(&self) -> watch::Receiver<Option<Timestamp>> {
         self.crd_queue.next.subscribe()
     }
 
@@ -71,11 +72,11 @@ impl ApiServer {
         let group = &stored["spec"]["group"];
         let crds = self.store.list(&DEFINITIONS.id, None);
         let in_group = crds.map(|crd| &**crd).filter(|crd| crd["spec"]["group"] == *group);
-        if let Some(updated) = conditions::reconcile_names(&stored, in_group, writer.now) {
+        if let Some(updated) = conditions::reconcile_accepted_names(&stored, in_group, writer.now) {
             self.write_crd_status(writer, updated);
             self.requeue_crd_group(writer, name);
-        } else if condition::is_true(&stored, "NamesAccepted")
-            && !condition::is_true(&stored, "Established")
+        } else if condition::has_true_condition(&stored, "NamesAccepted")
+            && !condition::has_true_condition(&stored, "Established")
         {
             let mut established = (*stored).clone();
             let state = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
@@ -97,23 +98,43 @@ impl ApiServer {
     /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
     fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
         let mut crd = stored.clone();
-        if !condition::is_true(stored, "Established") {
-            conditions::set_condition(&mut crd, "Terminating", NEVER_ESTABLISHED, writer.now);
+        if !condition::has_true_condition(stored, "Established") {
+            conditions::set_condition(
+                &mut crd,
+                "Terminating",
+                CONDITION_NEVER_ESTABLISHED,
+                writer.now,
+            );
             return self.remove_cleanup_finalizer(writer, crd);
         }
         if task.deadline.is_none() {
-            conditions::set_condition(&mut crd, "Terminating", DELETION_IN_PROGRESS, writer.now);
+            conditions::set_condition(
+                &mut crd,
+                "Terminating",
+                CONDITION_DELETION_IN_PROGRESS,
+                writer.now,
+            );
             self.write_crd_status(writer, crd.clone());
             self.delete_custom_resources(writer, name);
         }
-        let until = task.deadline.unwrap_or(writer.now + CLEANUP_TIMEOUT);
+        let until = task.deadline.unwrap_or(writer.now + CRD_CLEANUP_TIMEOUT);
         if self.store.list(name, None).next().is_none() {
-            conditions::set_condition(&mut crd, "Terminating", DELETION_COMPLETED, writer.now);
+            conditions::set_condition(
+                &mut crd,
+                "Terminating",
+                CONDITION_DELETION_COMPLETED,
+                writer.now,
+            );
             self.remove_cleanup_finalizer(writer, crd);
         } else if writer.now < until {
-            self.crd_queue.requeue_cleanup(name, writer.now + CLEANUP_POLL_INTERVAL, until);
+            self.crd_queue.requeue_cleanup(name, writer.now + CRD_CLEANUP_POLL_INTERVAL, until);
         } else {
-            conditions::set_condition(&mut crd, "Terminating", DELETION_UNCONFIRMED, writer.now);
+            conditions::set_condition(
+                &mut crd,
+                "Terminating",
+                CONDITION_DELETION_UNCONFIRMED,
+                writer.now,
+            );
             self.write_crd_status(writer, crd);
         }
     }

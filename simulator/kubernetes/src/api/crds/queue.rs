@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 
 /// Delay before the API server's CRD controllers see a change.
-const CONTROLLER_DELAY: SignedDuration = SignedDuration::from_millis(10);
+const CRD_CONTROLLER_DELAY: SignedDuration = SignedDuration::from_millis(10);
 
 pub(crate) struct CrdQueue {
     tasks: BTreeMap<String, QueuedCrd>,
@@ -29,25 +29,25 @@ impl Default for CrdQueue {
 impl CrdQueue {
     /// Queues a CRD for reconciliation. An entry that is already queued keeps its due time.
     pub(crate) fn enqueue(&mut self, now: Timestamp, name: &str) {
-        let task = QueuedCrd { due: now + CONTROLLER_DELAY, deadline: None };
+        let task = QueuedCrd { due: now + CRD_CONTROLLER_DELAY, deadline: None };
         self.tasks.entry(name.to_owned()).or_insert(task);
-        self.publish_next_due();
+        self.publish_next_due_time();
     }
 
     pub(super) fn requeue_cleanup(&mut self, name: &str, due: Timestamp, until: Timestamp) {
         self.tasks.insert(name.to_owned(), QueuedCrd { due, deadline: Some(until) });
-        self.publish_next_due();
+        self.publish_next_due_time();
     }
 
     pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<(String, QueuedCrd)> {
         let tasks = self.tasks.iter().filter(|(_, task)| task.due <= now);
         let name = tasks.min_by_key(|(_, task)| task.due)?.0.clone();
         let taken = self.tasks.remove_entry(&name);
-        self.publish_next_due();
+        self.publish_next_due_time();
         taken
     }
 
-    fn publish_next_due(&self) {
+    fn publish_next_due_time(&self) {
         let next = self.tasks.values().map(|task| task.due).min();
         self.next.send_if_modified(|known| std::mem::replace(known, next) != next);
     }

@@ -8,7 +8,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, ensure_object, set_if_empty, storage_class, text_or, volume, warnings,
+    Kind, age, array_items, ensure_object, non_empty_str_or, set_if_empty, storage_class, volume,
+    warnings,
 };
 use crate::{
     api::{
@@ -17,24 +18,24 @@ use crate::{
             limits,
             usage::{ResourceAmounts, parse_resource_list},
         },
-        quantity::{self, Amount},
+        quantity::{self, ParsedQuantity},
         resource::STORAGE_CLASSES,
     },
     object::{Meta, add_finalizer},
 };
 
-pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::built_in(&Kind {
+pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Kind {
     id: "persistentvolumeclaims",
     names: ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"],
     short_names: &[Borrowed("pvc")],
     status: true,
     returns_deleted: true,
     default: |claim| set_if_empty(ensure_object(&mut claim["spec"]), "volumeMode", "Filesystem"),
-    admit,
+    admit: admit_pvc,
     prepare_create: |claim| claim["status"] = json!({"phase": "Pending"}),
     validate,
     validate_update,
-    admit_update: admit_expansion,
+    admit_update: admit_pvc_expansion,
     warn: |claim| warnings::claim_warnings(&claim["spec"], "spec"),
     limits: Some(limits::claim_violations),
     grows: true,
@@ -58,12 +59,12 @@ const ACCESS_MODES: [&str; 4] =
     ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
 
 /// Assigns the default StorageClass to a PVC that names none, and adds the protection finalizer.
-fn admit(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
+fn admit_pvc(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
     let spec = ensure_object(&mut claim["spec"]);
     if !spec.contains_key("storageClassName") {
         let classes = api.store.list(&STORAGE_CLASSES.id, None);
         let default = classes
-            .filter(|class| storage_class::is_default(class))
+            .filter(|class| storage_class::is_default_storage_class(class))
             // The newest default class wins; ties are broken by name.
             .max_by_key(|class| {
                 (class.text("/metadata/creationTimestamp"), std::cmp::Reverse(class.name()))
@@ -92,7 +93,7 @@ fn validate(claim: &Value) -> Vec<StatusCause> {
         None => causes.push(StatusCause::required("spec.resources[storage]", "")),
         Some(size) if quantity::parse_nanos(size).is_none_or(|size| size <= 0) => {
             let why = "must be greater than zero";
-            causes.push(StatusCause::invalid_text("spec.resources[storage]", size, why));
+            causes.push(StatusCause::invalid_string_value("spec.resources[storage]", size, why));
         }
         Some(_) => {}
     }
@@ -130,7 +131,7 @@ fn requested_size(claim: &Value) -> Option<i128> {
 }
 
 /// Rejects expanding a PVC that is unbound or whose StorageClass does not allow expansion.
-fn admit_expansion(api: &ApiServer, claim: &Value, live: &Value) -> ApiResult<()> {
+fn admit_pvc_expansion(api: &ApiServer, claim: &Value, live: &Value) -> ApiResult<()> {
     if requested_size(claim) <= requested_size(live) {
         return Ok(());
     }
@@ -152,7 +153,7 @@ fn quota_usage(claim: &Value) -> ResourceAmounts {
     let spec = &claim["spec"];
     let size = parse_resource_list(&spec["resources"]["requests"]);
     let size = size.get("storage").copied().unwrap_or_default();
-    let one = Amount::from_count(1);
+    let one = ParsedQuantity::from_count(1);
     let mut used = ResourceAmounts::from([
         ("persistentvolumeclaims".to_owned(), one),
         ("requests.storage".to_owned(), size),
@@ -167,11 +168,11 @@ fn quota_usage(claim: &Value) -> ResourceAmounts {
 
 fn table_cells(now: Timestamp, claim: &Value) -> Vec<Value> {
     let (spec, status) = (&claim["spec"], &claim["status"]);
-    let bound = text_or(&spec["volumeName"], "");
+    let bound = non_empty_str_or(&spec["volumeName"], "");
     let (capacity, access) = if bound.is_empty() {
         (String::new(), String::new())
     } else {
-        let capacity = volume::format_size(&status["capacity"]["storage"]);
+        let capacity = volume::format_size_cell(&status["capacity"]["storage"]);
         (capacity, volume::format_access_modes(&status["accessModes"]))
     };
     vec![
@@ -180,9 +181,9 @@ fn table_cells(now: Timestamp, claim: &Value) -> Vec<Value> {
         bound.into(),
         capacity.into(),
         access.into(),
-        text_or(&spec["storageClassName"], "").into(),
-        text_or(&spec["volumeAttributesClassName"], "<unset>").into(),
+        non_empty_str_or(&spec["storageClassName"], "").into(),
+        non_empty_str_or(&spec["volumeAttributesClassName"], "<unset>").into(),
         age::age_cell(now, claim),
-        text_or(&spec["volumeMode"], "<unset>").into(),
+        non_empty_str_or(&spec["volumeMode"], "<unset>").into(),
     ]
 }

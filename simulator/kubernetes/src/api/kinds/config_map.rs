@@ -10,13 +10,13 @@ use crate::{
     object::Meta,
 };
 
-pub static CONFIG_MAPS: Resource = Resource::built_in(&Kind {
+pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&Kind {
     id: "configmaps",
     names: ["configmaps", "configmap", "ConfigMap"],
     short_names: &[Borrowed("cm")],
     validate,
-    validate_update: data::check_immutable,
-    uses: |_| usage::single_unit_usage("configmaps"),
+    validate_update: data::check_immutable_data_unchanged,
+    uses: |_| usage::quota_usage_of_one("configmaps"),
     columns: &[("Name", 0), ("Data", 0), ("Age", 0)],
     cells: |now, map| {
         let count = data::entry_count(&map["data"]) + data::entry_count(&map["binaryData"]);
@@ -27,15 +27,19 @@ pub static CONFIG_MAPS: Resource = Resource::built_in(&Kind {
 
 fn validate(map: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
-    data::check_keys(map, "data", &mut causes);
+    data::check_data_keys(map, "data", &mut causes);
     for (key, _) in map["data"].as_object().into_iter().flatten() {
         if map["binaryData"].get(key).is_some() {
             let why = "duplicate of key present in binaryData";
-            causes.push(StatusCause::invalid_text(format!("data[{key}]"), key, why));
+            causes.push(StatusCause::invalid_string_value(format!("data[{key}]"), key, why));
         }
     }
-    data::check_keys(map, "binaryData", &mut causes);
+    data::check_data_keys(map, "binaryData", &mut causes);
     let texts = data::string_values(&map["data"]).map(str::len).sum::<usize>();
-    data::check_size(texts + data::decoded_size(&map["binaryData"]), "[]", &mut causes);
+    data::check_total_data_size(
+        texts + data::base64_decoded_size(&map["binaryData"]),
+        "[]",
+        &mut causes,
+    );
     causes
 }

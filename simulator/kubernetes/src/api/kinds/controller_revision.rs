@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, array_items, text_or, workload};
+use super::{Kind, age, array_items, non_empty_str_or, workload};
 use crate::{api::Resource, object::Meta};
 
-pub static CONTROLLER_REVISIONS: Resource = Resource::built_in(&Kind {
+pub static CONTROLLER_REVISIONS: Resource = Resource::from_built_in_kind(&Kind {
     id: "controllerrevisions.apps",
     api: ("apps", "v1"),
     names: ["controllerrevisions", "controllerrevision", "ControllerRevision"],
@@ -19,10 +19,11 @@ fn table_cells(now: Timestamp, revision: &Value) -> Vec<Value> {
     let owner = array_items(&revision["metadata"]["ownerReferences"])
         .find(|owner| owner["controller"] == true)
         .map_or("<none>".to_owned(), |owner| {
-            let kind = text_or(&owner["kind"], "").to_lowercase();
-            let group = text_or(&owner["apiVersion"], "").split('/').next().unwrap_or_default();
-            format!("{kind}.{group}/{}", text_or(&owner["name"], ""))
+            let kind = non_empty_str_or(&owner["kind"], "").to_lowercase();
+            let group =
+                non_empty_str_or(&owner["apiVersion"], "").split('/').next().unwrap_or_default();
+            format!("{kind}.{group}/{}", non_empty_str_or(&owner["name"], ""))
         });
-    let number = workload::count_cell(&revision["revision"]);
+    let number = workload::replica_count_table_cell(&revision["revision"]);
     vec![revision.name().into(), owner.into(), number, age::age_cell(now, revision)]
 }

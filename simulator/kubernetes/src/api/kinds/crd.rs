@@ -6,14 +6,14 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, array_items, check_supported, ensure_object, role, set_if_empty};
+use super::{Kind, array_items, check_value_is_one_of, ensure_object, role, set_if_empty};
 use crate::{
     api::{Resource, StatusCause, crds, names},
     object::Meta,
     schema::{SchemaError, StructuralSchema},
 };
 
-pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
+pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::from_built_in_kind(&Kind {
     id: "customresourcedefinitions.apiextensions.k8s.io",
     api: ("apiextensions.k8s.io", "v1"),
     names: ["customresourcedefinitions", "customresourcedefinition", "CustomResourceDefinition"],
@@ -24,7 +24,7 @@ pub static CUSTOM_RESOURCE_DEFINITIONS: Resource = Resource::built_in(&Kind {
     generation: true,
     unconditional_update: false,
     default: set_defaults,
-    prepare_create: |definition| definition["status"] = crds::initial_status(definition),
+    prepare_create: |definition| definition["status"] = crds::initial_crd_status(definition),
     validate,
     validate_update,
     complete: |definition| {
@@ -57,20 +57,20 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
     let name = definition.name();
     if name != format!("{plural}.{group}") {
         let why = "must be spec.names.plural+\".\"+spec.group";
-        causes.push(StatusCause::invalid_text("metadata.name", name, why));
+        causes.push(StatusCause::invalid_string_value("metadata.name", name, why));
     }
     if group.is_empty() {
         causes.push(StatusCause::required("spec.group", ""));
     } else if let Some(error) = names::check_dns_subdomain(&group) {
-        causes.push(StatusCause::invalid_text("spec.group", &group, error));
+        causes.push(StatusCause::invalid_string_value("spec.group", &group, error));
     }
-    check_supported(&spec["scope"], "spec.scope", &["Cluster", "Namespaced"], &mut causes);
+    check_value_is_one_of(&spec["scope"], "spec.scope", &["Cluster", "Namespaced"], &mut causes);
     for field in ["plural", "kind"] {
         if text(&spec["names"][field]).is_empty() {
             causes.push(StatusCause::required(format!("spec.names.{field}"), ""));
         }
     }
-    check_names(&spec["names"], &mut causes);
+    check_crd_names(&spec["names"], &mut causes);
     if spec["preserveUnknownFields"] == true {
         let why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead";
         causes.push(StatusCause::invalid("spec.preserveUnknownFields", true, why));
@@ -85,14 +85,16 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
 }
 
 /// Checks that a CRD's names are RFC 1035 labels, because they appear in URL paths. Kind names may have capitals.
-fn check_names(given: &Value, causes: &mut Vec<StatusCause>) {
+fn check_crd_names(given: &Value, causes: &mut Vec<StatusCause>) {
     let mut check = |at: String, name: &Value, cased: bool| {
         let name = name.as_str().unwrap_or_default();
         let plain = if cased { name.to_lowercase() } else { name.to_owned() };
         let error = names::check_dns_1035_label(&plain).filter(|_| !name.is_empty());
         let hint = if cased { "may have mixed case, but should otherwise match: " } else { "" };
         let at = format!("spec.names.{at}");
-        causes.extend(error.map(|why| StatusCause::invalid_text(at, name, format!("{hint}{why}"))));
+        causes.extend(
+            error.map(|why| StatusCause::invalid_string_value(at, name, format!("{hint}{why}"))),
+        );
     };
     check("plural".to_owned(), &given["plural"], false);
     check("singular".to_owned(), &given["singular"], false);
@@ -129,7 +131,7 @@ fn check_versions(spec: &Value, causes: &mut Vec<StatusCause>) {
             if scale.is_object() && !path.starts_with(root) {
                 let at = format!("spec.versions[{index}].subresources.scale.{field}");
                 let why = format!("should be a json path under {root}");
-                causes.push(StatusCause::invalid_text(at, path, why.trim_end_matches('.')));
+                causes.push(StatusCause::invalid_string_value(at, path, why.trim_end_matches('.')));
             }
         }
     }

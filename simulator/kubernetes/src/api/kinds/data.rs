@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use crate::api::StatusCause;
 
 const MAX_DATA_BYTES: usize = 1024 * 1024;
-const INVALID_KEY_MESSAGE: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
+const INVALID_DATA_KEY_MESSAGE: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
 const BASE64_ALPHABET: &[u8; 64] =
     b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
@@ -29,17 +29,17 @@ pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-pub(super) fn check_keys(object: &Value, list: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_data_keys(object: &Value, list: &str, causes: &mut Vec<StatusCause>) {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     for (key, _) in object[list].as_object().into_iter().flatten() {
         let mut reject = |why: &str| {
-            causes.push(StatusCause::invalid_text(format!("{list}[{key}]"), key, why));
+            causes.push(StatusCause::invalid_string_value(format!("{list}[{key}]"), key, why));
         };
         if key.len() > 253 {
             reject("must be no more than 253 characters");
         }
         if key.is_empty() || !key.chars().all(allowed) {
-            reject(INVALID_KEY_MESSAGE);
+            reject(INVALID_DATA_KEY_MESSAGE);
         }
         // These keys would refer to other directories when the object is mounted.
         match key.as_str() {
@@ -56,20 +56,20 @@ pub(super) fn string_values(entries: &Value) -> impl Iterator<Item = &str> {
     entries.filter_map(|(_, value)| value.as_str())
 }
 
-pub(super) fn decoded_size(entries: &Value) -> usize {
+pub(super) fn base64_decoded_size(entries: &Value) -> usize {
     let size =
         |text: &str| text.len() / 4 * 3 - text.bytes().rev().take(2).filter(|b| *b == b'=').count();
     string_values(entries).filter(|text| !text.is_empty()).map(size).sum()
 }
 
-pub(super) fn check_size(size: usize, at: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_total_data_size(size: usize, at: &str, causes: &mut Vec<StatusCause>) {
     if size > MAX_DATA_BYTES {
         let message = format!("Too long: may not be more than {MAX_DATA_BYTES} bytes");
         causes.push(StatusCause::new("FieldValueTooLong", at, message));
     }
 }
 
-pub(super) fn check_immutable(object: &Value, live: &Value) -> Vec<StatusCause> {
+pub(super) fn check_immutable_data_unchanged(object: &Value, live: &Value) -> Vec<StatusCause> {
     let fields = ["immutable", "data", "binaryData"].into_iter();
     let changed =
         fields.filter(|field| live["immutable"] == true && object[*field] != live[*field]);

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, workload};
 use crate::{api::Resource, object::Meta};
 
-pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
+pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&Kind {
     id: "deployments.apps",
     names: ["deployments", "deployment", "Deployment"],
     short_names: &[Borrowed("deploy")],
     default: set_defaults,
     prepare_create: |deployment| deployment["status"] = json!({}),
-    validate: workload::validate,
+    validate: workload::validate_workload_spec,
     validate_update: workload::check_selector_unchanged,
     columns: &[
         ("Name", 0),
@@ -27,7 +27,7 @@ pub static DEPLOYMENTS: Resource = Resource::built_in(&Kind {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::KIND_DEFAULTS
+    ..workload::WORKLOAD_KIND_DEFAULTS
 });
 
 fn set_defaults(deployment: &mut Value) {
@@ -49,12 +49,12 @@ fn table_cells(now: Timestamp, deployment: &Value) -> Vec<Value> {
     let status = &deployment["status"];
     let mut cells = vec![
         deployment.name().into(),
-        workload::ready_cell(deployment).into(),
-        workload::count_cell(&status["updatedReplicas"]),
-        workload::count_cell(&status["availableReplicas"]),
+        workload::ready_replicas_table_cell(deployment).into(),
+        workload::replica_count_table_cell(&status["updatedReplicas"]),
+        workload::replica_count_table_cell(&status["availableReplicas"]),
         age::age_cell(now, deployment),
     ];
-    cells.extend(workload::container_cells(deployment));
+    cells.extend(workload::container_and_image_cells(deployment));
     cells.push(format_labels(&deployment["spec"]["selector"]["matchLabels"]).into());
     cells
 }

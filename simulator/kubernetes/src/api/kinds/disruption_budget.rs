@@ -11,7 +11,7 @@ use crate::{
     object::Meta,
 };
 
-pub static POD_DISRUPTION_BUDGETS: Resource = Resource::built_in(&Kind {
+pub static POD_DISRUPTION_BUDGETS: Resource = Resource::from_built_in_kind(&Kind {
     id: "poddisruptionbudgets.policy",
     api: ("policy", "v1"),
     names: ["poddisruptionbudgets", "poddisruptionbudget", "PodDisruptionBudget"],
@@ -60,11 +60,11 @@ fn validate(budget: &Value) -> Vec<StatusCause> {
                 causes.push(StatusCause::invalid(at, number, "must be greater than or equal to 0"));
             }
             Value::String(text) if !is_percent(text) => {
-                causes.push(StatusCause::invalid_text(at, text, INVALID_PERCENT_MESSAGE));
+                causes.push(StatusCause::invalid_string_value(at, text, INVALID_PERCENT_MESSAGE));
             }
             Value::String(text) if parse_percent(text).is_some_and(|percent| percent > 100) => {
                 let why = "must not be greater than 100%";
-                causes.push(StatusCause::invalid_text(at, text, why));
+                causes.push(StatusCause::invalid_string_value(at, text, why));
             }
             _ => {}
         }
@@ -92,7 +92,7 @@ fn table_cells(now: Timestamp, budget: &Value) -> Vec<Value> {
         budget.name().into(),
         limit("minAvailable"),
         limit("maxUnavailable"),
-        workload::count_cell(&budget["status"]["disruptionsAllowed"]),
+        workload::replica_count_table_cell(&budget["status"]["disruptionsAllowed"]),
         age::age_cell(now, budget),
     ]
 }

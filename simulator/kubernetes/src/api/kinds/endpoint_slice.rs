@@ -3,16 +3,19 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, array_items, ensure_object, list_objects_mut, set_if_empty, text_or};
+use super::{
+    Kind, age, array_items, ensure_object, non_empty_str_or, objects_in_list_field_mut,
+    set_if_empty,
+};
 use crate::{api::Resource, object::Meta};
 
-pub static ENDPOINT_SLICES: Resource = Resource::built_in(&Kind {
+pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&Kind {
     id: "endpointslices.discovery.k8s.io",
     api: ("discovery.k8s.io", "v1"),
     names: ["endpointslices", "endpointslice", "EndpointSlice"],
     generation: true,
     default: |slice| {
-        for port in list_objects_mut(ensure_object(slice), "ports") {
+        for port in objects_in_list_field_mut(ensure_object(slice), "ports") {
             set_if_empty(port, "protocol", "TCP");
             port.entry("name").or_insert_with(|| "".into());
         }
@@ -27,11 +30,11 @@ fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
         array_items(&slice["ports"]).map(|port| port["port"].to_string()).collect();
     let addresses: Vec<String> = array_items(&slice["endpoints"])
         .flat_map(|endpoint| array_items(&endpoint["addresses"]))
-        .map(|address| text_or(address, "").to_owned())
+        .map(|address| non_empty_str_or(address, "").to_owned())
         .collect();
     vec![
         slice.name().into(),
-        text_or(&slice["addressType"], "").into(),
+        non_empty_str_or(&slice["addressType"], "").into(),
         join_truncated(&ports, "<unset>").into(),
         join_truncated(&addresses, "<unset>").into(),
         age::age_cell(now, slice),

@@ -5,11 +5,12 @@ use std::borrow::Cow::Borrowed;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, endpoint_slice, ensure_object, list_objects_mut, set_if_empty, text_or,
+    Kind, age, array_items, endpoint_slice, ensure_object, non_empty_str_or,
+    objects_in_list_field_mut, set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
-pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
+pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&Kind {
     id: "endpoints",
     names: ["endpoints", "endpoints", "Endpoints"],
     short_names: &[Borrowed("ep")],
@@ -28,8 +29,8 @@ pub static ENDPOINTS: Resource = Resource::built_in(&Kind {
 });
 
 fn set_defaults(endpoints: &mut Value) {
-    for subset in list_objects_mut(ensure_object(endpoints), "subsets") {
-        for port in list_objects_mut(subset, "ports") {
+    for subset in objects_in_list_field_mut(ensure_object(endpoints), "subsets") {
+        for port in objects_in_list_field_mut(subset, "ports") {
             set_if_empty(port, "protocol", "TCP");
         }
     }
@@ -40,7 +41,7 @@ fn format_addresses(endpoints: &Value) -> String {
     for subset in array_items(&endpoints["subsets"]) {
         let ports: Vec<&Value> = array_items(&subset["ports"]).collect();
         for address in array_items(&subset["addresses"]) {
-            let ip = text_or(&address["ip"], "");
+            let ip = non_empty_str_or(&address["ip"], "");
             if ports.is_empty() {
                 all.push(ip.to_owned());
             }

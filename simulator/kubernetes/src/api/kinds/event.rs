@@ -7,13 +7,13 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::{Kind, age, ensure_object, kind::ApiConversion, text_or};
+use super::{Kind, age, ensure_object, kind::ApiGroupConversion, non_empty_str_or};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
-pub static EVENTS: Resource = Resource::built_in(&Kind {
+pub static EVENTS: Resource = Resource::from_built_in_kind(&Kind {
     default: |event| {
         let empty = json!({
             "source": {}, "firstTimestamp": null, "lastTimestamp": null, "eventTime": null,
@@ -39,11 +39,11 @@ pub static EVENTS: Resource = Resource::built_in(&Kind {
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
-pub static EVENTS_V1: Resource = Resource::built_in(&Kind {
+pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&Kind {
     api: ("events.k8s.io", "v1"),
-    view: Some(ApiConversion {
+    view: Some(ApiGroupConversion {
         outward: convert_to_events_v1,
-        inward: |event| rename_fields(event, RENAMED_FIELDS.map(|(core, own)| (own, core))),
+        inward: |event| rename_fields(event, CORE_TO_V1_FIELD_NAMES.map(|(core, own)| (own, core))),
     }),
     default: |event| {
         let empty = json!({
@@ -90,7 +90,7 @@ const EVENT_KIND_BASE: Kind = Kind {
 };
 
 /// Event fields whose names differ between API groups, as (core, `events.k8s.io`).
-const RENAMED_FIELDS: [(&str, &str); 7] = [
+const CORE_TO_V1_FIELD_NAMES: [(&str, &str); 7] = [
     ("involvedObject", "regarding"),
     ("message", "note"),
     ("source", "deprecatedSource"),
@@ -101,7 +101,7 @@ const RENAMED_FIELDS: [(&str, &str); 7] = [
 ];
 
 fn convert_to_events_v1(event: &mut Value) {
-    rename_fields(event, RENAMED_FIELDS);
+    rename_fields(event, CORE_TO_V1_FIELD_NAMES);
     // Only the core API includes these fields when they are empty.
     for name in ["reportingController", "reportingInstance"] {
         if event[name] == "" {
@@ -145,7 +145,11 @@ fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
     let (own, theirs) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
     let fits = if theirs.is_empty() { own == "default" || core } else { own == theirs };
     if !fits {
-        causes.push(StatusCause::invalid_text(at, theirs, "does not match event.namespace"));
+        causes.push(StatusCause::invalid_string_value(
+            at,
+            theirs,
+            "does not match event.namespace",
+        ));
     }
     if !core || !event["eventTime"].is_null() {
         let controller = if core { "reportingComponent" } else { "reportingController" };
@@ -162,7 +166,7 @@ fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
         }
         let kind = event["type"].as_str().unwrap_or_default();
         if !["Normal", "Warning"].contains(&kind) {
-            causes.push(StatusCause::invalid_text("type", kind, "has invalid value"));
+            causes.push(StatusCause::invalid_string_value("type", kind, "has invalid value"));
         }
     }
     causes
@@ -182,24 +186,25 @@ fn table_cells(now: Timestamp, event: &Value) -> Vec<Value> {
     let last = last.or(series["lastObservedTime"].as_str()).or(first);
     let count = series["count"].as_i64();
     let count = count.or(field("count", "deprecatedCount").as_i64()).unwrap_or(1);
-    let since =
-        |time: Option<&str>| time.map_or("<unknown>".into(), |time| age::format_since(now, time));
+    let since = |time: Option<&str>| {
+        time.map_or("<unknown>".into(), |time| age::format_age_since(now, time))
+    };
     let source = field("source", "deprecatedSource");
-    let reporter = text_or(field("reportingComponent", "reportingController"), "");
-    let component = text_or(&source["component"], reporter);
+    let reporter = non_empty_str_or(field("reportingComponent", "reportingController"), "");
+    let component = non_empty_str_or(&source["component"], reporter);
     let source = match source["host"].as_str().filter(|host| !host.is_empty()) {
         Some(host) => format!("{component}, {host}"),
         None => component.to_owned(),
     };
-    let kind = text_or(&about["kind"], "").to_lowercase();
+    let kind = non_empty_str_or(&about["kind"], "").to_lowercase();
     vec![
         since(last).into(),
-        text_or(&event["type"], "").into(),
-        text_or(&event["reason"], "").into(),
-        format!("{kind}/{}", text_or(&about["name"], "")).into(),
-        text_or(&about["fieldPath"], "").into(),
+        non_empty_str_or(&event["type"], "").into(),
+        non_empty_str_or(&event["reason"], "").into(),
+        format!("{kind}/{}", non_empty_str_or(&about["name"], "")).into(),
+        non_empty_str_or(&about["fieldPath"], "").into(),
         source.into(),
-        text_or(field("message", "note"), "").trim().into(),
+        non_empty_str_or(field("message", "note"), "").trim().into(),
         since(first).into(),
         count.into(),
         event.name().into(),

@@ -3,10 +3,10 @@
 use super::{Kind, workload};
 use crate::api::Resource;
 
-pub static JOBS: Resource = Resource::built_in(&Kind {
+pub static JOBS: Resource = Resource::from_built_in_kind(&Kind {
     id: "jobs.batch",
     api: ("batch", "v1"),
     names: ["jobs", "job", "Job"],
     scale: false,
-    ..workload::KIND_DEFAULTS
+    ..workload::WORKLOAD_KIND_DEFAULTS
 });

@@ -46,7 +46,7 @@ pub(crate) struct Kind {
     /// The prefix of this kind's keys in a real API server's etcd. Empty if the prefix is just the plural name.
     pub etcd_prefix: &'static str,
     /// Set if this kind is only a view of another kind's objects (`events.k8s.io` Events). Converts between the two.
-    pub view: Option<ApiConversion>,
+    pub view: Option<ApiGroupConversion>,
 
     /// Validates an object name. Returns the error message if it is invalid.
     pub check_name: fn(&str) -> Option<String>,
@@ -101,7 +101,7 @@ pub(crate) type Subresource = (&'static str, [&'static str; 3], &'static [&'stat
 
 /// Conversions between an object's stored form and its form in another API group.
 #[derive(Debug)]
-pub(crate) struct ApiConversion {
+pub(crate) struct ApiGroupConversion {
     pub outward: fn(&mut Value),
     pub inward: fn(&mut Value),
 }

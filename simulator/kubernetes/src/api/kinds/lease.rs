@@ -2,13 +2,13 @@
 
 use serde_json::Value;
 
-use super::{Kind, age, text_or};
+use super::{Kind, age, non_empty_str_or};
 use crate::{
     api::{Resource, StatusCause},
     object::Meta,
 };
 
-pub static LEASES: Resource = Resource::built_in(&Kind {
+pub static LEASES: Resource = Resource::from_built_in_kind(&Kind {
     id: "leases.coordination.k8s.io",
     api: ("coordination.k8s.io", "v1"),
     names: ["leases", "lease", "Lease"],
@@ -17,7 +17,7 @@ pub static LEASES: Resource = Resource::built_in(&Kind {
     validate,
     columns: &[("Name", 0), ("Holder", 0), ("Age", 0)],
     cells: |now, lease| {
-        let holder = text_or(&lease["spec"]["holderIdentity"], "");
+        let holder = non_empty_str_or(&lease["spec"]["holderIdentity"], "");
         vec![lease.name().into(), holder.into(), age::age_cell(now, lease)]
     },
     ..Kind::DEFAULTS

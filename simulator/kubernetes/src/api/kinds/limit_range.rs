@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{Kind, ensure_object};
 use crate::api::Resource;
 
-pub static LIMIT_RANGES: Resource = Resource::built_in(&Kind {
+pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&Kind {
     id: "limitranges",
     names: ["limitranges", "limitrange", "LimitRange"],
     short_names: &[Borrowed("limits")],

@@ -20,7 +20,7 @@ pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     check_labels(&meta["labels"], "metadata.labels", &mut causes);
     check_annotations(&meta["annotations"], "metadata.annotations", &mut causes);
-    check_owners(meta, &mut causes);
+    check_owner_references(meta, &mut causes);
     check_finalizers(r, object, &mut causes);
     causes
 }
@@ -31,9 +31,9 @@ pub(super) fn check_labels(labels: &Value, at: &str, causes: &mut Vec<StatusCaus
         let value = value.as_str().unwrap_or_default();
         if value.len() > 63 {
             let why = "must be no more than 63 characters";
-            causes.push(StatusCause::invalid_text(at, value, why));
-        } else if !value.is_empty() && !is_valid_name_part(value) {
-            causes.push(StatusCause::invalid_text(at, value, INVALID_LABEL_VALUE_MESSAGE));
+            causes.push(StatusCause::invalid_string_value(at, value, why));
+        } else if !value.is_empty() && !is_valid_qualified_name_part(value) {
+            causes.push(StatusCause::invalid_string_value(at, value, INVALID_LABEL_VALUE_MESSAGE));
         }
     }
 }
@@ -50,7 +50,7 @@ pub(super) fn check_annotations(annotations: &Value, at: &str, causes: &mut Vec<
     }
 }
 
-fn check_owners(meta: &Value, causes: &mut Vec<StatusCause>) {
+fn check_owner_references(meta: &Value, causes: &mut Vec<StatusCause>) {
     let at = "metadata.ownerReferences";
     for owner in array_items(&meta["ownerReferences"]) {
         for (field, why) in [
@@ -60,9 +60,9 @@ fn check_owners(meta: &Value, causes: &mut Vec<StatusCause>) {
             ("uid", "must not be empty"),
         ] {
             let given = owner[field].as_str().unwrap_or_default();
-            if given.is_empty() || (field == "apiVersion" && !has_version(given)) {
+            if given.is_empty() || (field == "apiVersion" && !is_valid_api_version(given)) {
                 let at = format!("{at}.{field}");
-                causes.push(StatusCause::invalid_text(at, given, why));
+                causes.push(StatusCause::invalid_string_value(at, given, why));
             }
         }
         if owner["apiVersion"] == "v1" && owner["kind"] == "Event" {
@@ -87,7 +87,7 @@ fn check_owners(meta: &Value, causes: &mut Vec<StatusCause>) {
 }
 
 /// Whether `api_version` has the form `version` or `group/version`, with a non-empty version.
-fn has_version(api_version: &str) -> bool {
+fn is_valid_api_version(api_version: &str) -> bool {
     let version = api_version.split_once('/').map_or(api_version, |(_, it)| it);
     !version.is_empty() && !version.contains('/')
 }
@@ -108,7 +108,7 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>)
         if strict && !finalizer.contains('/') && !STANDARD_FINALIZERS.contains(finalizer) {
             let why = "name is neither a standard finalizer name nor is it fully qualified";
             let at = format!("metadata.finalizers[{index}]");
-            causes.push(StatusCause::invalid_text(at, finalizer, why));
+            causes.push(StatusCause::invalid_string_value(at, finalizer, why));
         }
     }
     if ["orphan", "foregroundDeletion"].iter().all(|policy| finalizers.contains(policy)) {
@@ -121,7 +121,7 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>)
 /// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
 fn check_qualified_name(key: &str, at: &str, causes: &mut Vec<StatusCause>) {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(left, name)| (Some(left), name));
-    let mut reject = |why: String| causes.push(StatusCause::invalid_text(at, key, why));
+    let mut reject = |why: String| causes.push(StatusCause::invalid_string_value(at, key, why));
     if prefix == Some("") {
         reject("prefix part must be non-empty".to_owned());
     } else if let Some(why) = prefix.and_then(names::check_dns_subdomain) {
@@ -132,12 +132,12 @@ fn check_qualified_name(key: &str, at: &str, causes: &mut Vec<StatusCause>) {
     } else if name.len() > 63 {
         reject("name part must be no more than 63 characters".to_owned());
     }
-    if !is_valid_name_part(name) {
+    if !is_valid_qualified_name_part(name) {
         reject(INVALID_NAME_MESSAGE.to_owned());
     }
 }
 
-fn is_valid_name_part(text: &str) -> bool {
+fn is_valid_qualified_name_part(text: &str) -> bool {
     let edge = |b: Option<&u8>| b.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = text.as_bytes();
     edge(bytes.first())

@@ -38,7 +38,7 @@ use serde_json::{Map, Value};
 use super::{
     ApiError, ApiResult, Resource, StatusCause,
     metadata::{ensure_object, set_or_remove},
-    wire::table::{age, format_labels, join_or, text_or},
+    wire::table::{age, format_labels, join_with_commas_or, non_empty_str_or},
 };
 
 pub(super) use crd::CRD_CLEANUP_FINALIZER;
@@ -47,7 +47,7 @@ pub(super) use data::encode_base64;
 pub(super) use kind::{Kind, Subresource, TableColumn};
 pub(super) use priority_class::system_classes;
 
-type Fields = Map<String, Value>;
+type JsonFields = Map<String, Value>;
 
 macro_rules! built_ins {
     ($($module:ident::$name:ident),* $(,)?) => {
@@ -110,7 +110,7 @@ pub(super) fn prepare_for_update(
     object: &mut Value,
     live: &Value,
 ) -> ApiResult<()> {
-    let keep = |fields: &mut Fields, name: &str| {
+    let keep = |fields: &mut JsonFields, name: &str| {
         set_or_remove(fields, name, live.get(name).cloned());
     };
     let fields = ensure_object(object);
@@ -130,12 +130,12 @@ pub(super) fn prepare_for_update(
         }
         "finalize" => keep(fields, "status"),
         "binding" => {}
-        _ => return Err(ApiError::unknown_path()),
+        _ => return Err(ApiError::unknown_api_path()),
     }
     Ok(())
 }
 
-pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
+pub(super) fn validate_object(r: &Resource, object: &Value) -> Vec<StatusCause> {
     [metadata_validation::validate(r, object), (r.rules.validate)(object)].concat()
 }
 
@@ -154,25 +154,30 @@ pub(super) fn desired_state_changed(r: &Resource, object: &Value, live: &Value) 
 }
 
 /// Sets a field to `value` if it is absent, null or an empty string.
-fn set_if_empty(fields: &mut Fields, name: &str, value: impl Into<Value>) {
+fn set_if_empty(fields: &mut JsonFields, name: &str, value: impl Into<Value>) {
     if fields.get(name).is_none_or(|given| given.is_null() || *given == "") {
         fields.insert(name.to_owned(), value.into());
     }
 }
 
-fn list_objects_mut<'a>(
-    fields: &'a mut Fields,
+fn objects_in_list_field_mut<'a>(
+    fields: &'a mut JsonFields,
     name: &str,
-) -> impl Iterator<Item = &'a mut Fields> {
+) -> impl Iterator<Item = &'a mut JsonFields> {
     let list = fields.get_mut(name).and_then(Value::as_array_mut);
     list.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-fn object_field_mut<'a>(fields: &'a mut Fields, name: &str) -> Option<&'a mut Fields> {
+fn object_field_mut<'a>(fields: &'a mut JsonFields, name: &str) -> Option<&'a mut JsonFields> {
     fields.get_mut(name).and_then(Value::as_object_mut)
 }
 
-fn check_supported(value: &Value, at: &str, supported: &[&str], causes: &mut Vec<StatusCause>) {
+fn check_value_is_one_of(
+    value: &Value,
+    at: &str,
+    supported: &[&str],
+    causes: &mut Vec<StatusCause>,
+) {
     let value = value.as_str().unwrap_or_default();
     if !supported.contains(&value) {
         causes.push(StatusCause::unsupported(at, value, supported));

@@ -4,13 +4,13 @@ use std::borrow::Cow::Borrowed;
 
 use serde_json::{Value, json};
 
-use super::{Kind, age, array_items, ensure_object, text_or};
+use super::{Kind, age, array_items, ensure_object, non_empty_str_or};
 use crate::{
     api::{Resource, metadata, names},
     object::Meta,
 };
 
-pub static NAMESPACES: Resource = Resource::built_in(&Kind {
+pub static NAMESPACES: Resource = Resource::from_built_in_kind(&Kind {
     id: "namespaces",
     names: ["namespaces", "namespace", "Namespace"],
     short_names: &[Borrowed("ns")],
@@ -37,7 +37,7 @@ pub static NAMESPACES: Resource = Resource::built_in(&Kind {
     selectable: &["status.phase"],
     columns: &[("Name", 0), ("Status", 0), ("Age", 0)],
     cells: |now, namespace| {
-        let phase = text_or(&namespace["status"]["phase"], "");
+        let phase = non_empty_str_or(&namespace["status"]["phase"], "");
         vec![namespace.name().into(), phase.into(), age::age_cell(now, namespace)]
     },
     ..Kind::DEFAULTS

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Kind, age, format_labels, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
-pub static NETWORK_POLICIES: Resource = Resource::built_in(&Kind {
+pub static NETWORK_POLICIES: Resource = Resource::from_built_in_kind(&Kind {
     id: "networkpolicies.networking.k8s.io",
     api: ("networking.k8s.io", "v1"),
     names: ["networkpolicies", "networkpolicy", "NetworkPolicy"],

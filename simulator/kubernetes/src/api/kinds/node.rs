@@ -5,10 +5,10 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, array_items, join_or, text_or};
+use super::{Kind, age, array_items, join_with_commas_or, non_empty_str_or};
 use crate::{api::Resource, object::Meta};
 
-pub static NODES: Resource = Resource::built_in(&Kind {
+pub static NODES: Resource = Resource::from_built_in_kind(&Kind {
     id: "nodes",
     names: ["nodes", "node", "Node"],
     short_names: &[Borrowed("no")],
@@ -51,18 +51,20 @@ fn table_cells(now: Timestamp, node: &Value) -> Vec<Value> {
         labels.into_iter().flatten().filter_map(|(label, _)| label.strip_prefix(ROLE_LABEL_PREFIX));
     let address = |kind: &str| {
         let found = array_items(&status["addresses"]).find(|address| address["type"] == kind);
-        Value::from(found.map_or("<none>", |address| text_or(&address["address"], "<none>")))
+        Value::from(
+            found.map_or("<none>", |address| non_empty_str_or(&address["address"], "<none>")),
+        )
     };
     vec![
         node.name().into(),
         state.into(),
-        join_or(roles, "<none>").into(),
+        join_with_commas_or(roles, "<none>").into(),
         age::age_cell(now, node),
-        text_or(&info["kubeletVersion"], "").into(),
+        non_empty_str_or(&info["kubeletVersion"], "").into(),
         address("InternalIP"),
         address("ExternalIP"),
-        text_or(&info["osImage"], "<unknown>").into(),
-        text_or(&info["kernelVersion"], "<unknown>").into(),
-        text_or(&info["containerRuntimeVersion"], "<unknown>").into(),
+        non_empty_str_or(&info["osImage"], "<unknown>").into(),
+        non_empty_str_or(&info["kernelVersion"], "<unknown>").into(),
+        non_empty_str_or(&info["containerRuntimeVersion"], "<unknown>").into(),
     ]
 }

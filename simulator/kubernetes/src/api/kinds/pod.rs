@@ -17,15 +17,15 @@ use crate::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
         admission::{
             limits, priority,
-            usage::{ResourceAmounts, containers, effective_pod_resources},
+            usage::{ResourceAmounts, all_containers, effective_pod_resources},
         },
-        quantity::{self, Amount},
+        quantity::{self, ParsedQuantity},
         resource::SERVICE_ACCOUNTS,
     },
     object::Meta,
 };
 
-pub static PODS: Resource = Resource::built_in(&Kind {
+pub static PODS: Resource = Resource::from_built_in_kind(&Kind {
     id: "pods",
     names: ["pods", "pod", "Pod"],
     short_names: &[Borrowed("po")],
@@ -43,7 +43,7 @@ pub static PODS: Resource = Resource::built_in(&Kind {
         defaults::set_pod_defaults(pod);
         sync_pod_ips(pod);
     },
-    admit,
+    admit: admit_pod,
     prepare_create: |pod| {
         pod["status"] = json!({"phase": "Pending", "qosClass": qos_class(&pod["spec"])})
     },
@@ -77,7 +77,7 @@ const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 /// Runs mutating admission on a new pod: LimitRange defaults, ServiceAccount, priority, default tolerations and sidecar
 /// injection.
-fn admit(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
+fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
     let (namespace, name) = (pod.namespace().to_owned(), pod.name().to_owned());
     limits::apply_limit_defaults(api, pod);
     let spec = ensure_object(&mut pod["spec"]);
@@ -147,7 +147,7 @@ fn sync_pod_ips(pod: &mut Value) {
 fn qos_class(spec: &Value) -> &'static str {
     let mut any = false;
     let mut guaranteed = true;
-    for container in containers(spec) {
+    for container in all_containers(spec) {
         for name in ["cpu", "memory"] {
             let amount = |list: &str| {
                 let text = container["resources"][list][name].as_str();
@@ -169,7 +169,8 @@ fn validate_status(pod: &Value) -> Vec<StatusCause> {
     let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
     let ips = array_items(&pod["status"]["podIPs"]).map(|it| it.text("/ip")).enumerate();
     let bad = ips.filter(|(_, ip)| ip.parse::<std::net::IpAddr>().is_err());
-    bad.map(|(i, ip)| StatusCause::invalid_text(format!("status.podIPs[{i}]"), ip, why)).collect()
+    bad.map(|(i, ip)| StatusCause::invalid_string_value(format!("status.podIPs[{i}]"), ip, why))
+        .collect()
 }
 
 /// Returns a pod's deletion grace period in seconds, which is 0 if it is unscheduled or has terminated.
@@ -188,7 +189,7 @@ fn quota_usage(pod: &Value) -> ResourceAmounts {
     if matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed")) {
         return ResourceAmounts::new();
     }
-    let mut used = ResourceAmounts::from([("pods".to_owned(), Amount::from_count(1))]);
+    let mut used = ResourceAmounts::from([("pods".to_owned(), ParsedQuantity::from_count(1))]);
     for (name, amount) in effective_pod_resources(&pod["spec"], "requests") {
         used.insert(format!("requests.{name}"), amount);
         if matches!(name.as_str(), "cpu" | "memory" | "ephemeral-storage") {

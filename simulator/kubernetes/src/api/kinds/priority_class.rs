@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Kind, ensure_object, set_if_empty};
 use crate::api::{Resource, StatusCause};
 
-pub static PRIORITY_CLASSES: Resource = Resource::built_in(&Kind {
+pub static PRIORITY_CLASSES: Resource = Resource::from_built_in_kind(&Kind {
     id: "priorityclasses.scheduling.k8s.io",
     api: ("scheduling.k8s.io", "v1"),
     names: ["priorityclasses", "priorityclass", "PriorityClass"],

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, workload};
 use crate::{api::Resource, object::Meta};
 
-pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
+pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&Kind {
     id: "replicasets.apps",
     names: ["replicasets", "replicaset", "ReplicaSet"],
     short_names: &[Borrowed("rs")],
@@ -18,7 +18,7 @@ pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
         pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
     },
     prepare_create: |set| set["status"] = json!({"replicas": 0}),
-    validate: workload::validate,
+    validate: workload::validate_workload_spec,
     validate_update: workload::check_selector_unchanged,
     selectable: &["status.replicas"],
     columns: &[
@@ -32,18 +32,18 @@ pub static REPLICA_SETS: Resource = Resource::built_in(&Kind {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::KIND_DEFAULTS
+    ..workload::WORKLOAD_KIND_DEFAULTS
 });
 
 fn table_cells(now: Timestamp, set: &Value) -> Vec<Value> {
     let mut cells = vec![
         set.name().into(),
-        workload::count_cell(&set["spec"]["replicas"]),
-        workload::count_cell(&set["status"]["replicas"]),
-        workload::count_cell(&set["status"]["readyReplicas"]),
+        workload::replica_count_table_cell(&set["spec"]["replicas"]),
+        workload::replica_count_table_cell(&set["status"]["replicas"]),
+        workload::replica_count_table_cell(&set["status"]["readyReplicas"]),
         age::age_cell(now, set),
     ];
-    cells.extend(workload::container_cells(set));
+    cells.extend(workload::container_and_image_cells(set));
     cells.push(format_labels(&set["spec"]["selector"]["matchLabels"]).into());
     cells
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Kind;
 use crate::api::{Resource, StatusCause, admission::usage};
 
-pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
+pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&Kind {
     id: "resourcequotas",
     names: ["resourcequotas", "resourcequota", "ResourceQuota"],
     short_names: &[Borrowed("quota")],
@@ -15,7 +15,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::built_in(&Kind {
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::single_unit_usage("resourcequotas"),
+    uses: |_| usage::quota_usage_of_one("resourcequotas"),
     ..Kind::DEFAULTS
 });
 

@@ -9,13 +9,13 @@ use crate::{
     object::Meta,
 };
 
-pub static ROLES: Resource = Resource::built_in(&Kind {
+pub static ROLES: Resource = Resource::from_built_in_kind(&Kind {
     id: "roles.rbac.authorization.k8s.io",
     names: ["roles", "role", "Role"],
     ..ROLE_KIND_DEFAULTS
 });
 
-pub static CLUSTER_ROLES: Resource = Resource::built_in(&Kind {
+pub static CLUSTER_ROLES: Resource = Resource::from_built_in_kind(&Kind {
     id: "clusterroles.rbac.authorization.k8s.io",
     names: ["clusterroles", "clusterrole", "ClusterRole"],
     namespaced: false,
@@ -25,7 +25,7 @@ pub static CLUSTER_ROLES: Resource = Resource::built_in(&Kind {
 const ROLE_KIND_DEFAULTS: Kind = Kind {
     api: ("rbac.authorization.k8s.io", "v1"),
     created_by_update: true,
-    check_name: names::check_path_segment,
+    check_name: names::check_name_is_path_segment,
     columns: &[("Name", 0), ("Created At", 0)],
     cells: table_cells,
     ..Kind::DEFAULTS

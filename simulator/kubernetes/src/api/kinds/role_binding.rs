@@ -4,21 +4,21 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, ensure_object, list_objects_mut, object_field_mut, set_if_empty,
-    text_or,
+    Kind, age, array_items, ensure_object, non_empty_str_or, object_field_mut,
+    objects_in_list_field_mut, set_if_empty,
 };
 use crate::{
     api::{Resource, names},
     object::Meta,
 };
 
-pub static ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
+pub static ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind {
     id: "rolebindings.rbac.authorization.k8s.io",
     names: ["rolebindings", "rolebinding", "RoleBinding"],
     ..BINDING_KIND_DEFAULTS
 });
 
-pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::built_in(&Kind {
+pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind {
     id: "clusterrolebindings.rbac.authorization.k8s.io",
     names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],
     namespaced: false,
@@ -30,7 +30,7 @@ const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 const BINDING_KIND_DEFAULTS: Kind = Kind {
     api: (RBAC_GROUP, "v1"),
     created_by_update: true,
-    check_name: names::check_path_segment,
+    check_name: names::check_name_is_path_segment,
     default: set_defaults,
     columns: &[
         ("Name", 0),
@@ -49,7 +49,7 @@ fn set_defaults(binding: &mut Value) {
     if let Some(role) = object_field_mut(binding, "roleRef") {
         set_if_empty(role, "apiGroup", RBAC_GROUP);
     }
-    for subject in list_objects_mut(binding, "subjects") {
+    for subject in objects_in_list_field_mut(binding, "subjects") {
         if subject.get("kind").is_some_and(|kind| kind != "ServiceAccount") {
             set_if_empty(subject, "apiGroup", RBAC_GROUP);
         }
@@ -63,16 +63,17 @@ fn table_cells(now: Timestamp, binding: &Value) -> Vec<Value> {
             .filter(|subject| subject["kind"] == kind)
             .map(|subject| match (kind, subject["namespace"].as_str()) {
                 ("ServiceAccount", Some(space)) => {
-                    format!("{space}/{}", text_or(&subject["name"], ""))
+                    format!("{space}/{}", non_empty_str_or(&subject["name"], ""))
                 }
-                _ => text_or(&subject["name"], "").to_owned(),
+                _ => non_empty_str_or(&subject["name"], "").to_owned(),
             })
             .collect();
         Value::from(named.join(", "))
     };
     vec![
         binding.name().into(),
-        format!("{}/{}", text_or(&role["kind"], ""), text_or(&role["name"], "")).into(),
+        format!("{}/{}", non_empty_str_or(&role["kind"], ""), non_empty_str_or(&role["name"], ""))
+            .into(),
         age::age_cell(now, binding),
         subjects("User"),
         subjects("Group"),

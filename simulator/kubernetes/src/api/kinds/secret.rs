@@ -4,23 +4,24 @@
 
 use serde_json::{Map, Value};
 
-use super::{Kind, age, data, ensure_object, set_if_empty, text_or};
+use super::{Kind, age, data, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{
     api::{Resource, StatusCause, admission::usage},
     object::Meta,
 };
 
-pub static SECRETS: Resource = Resource::built_in(&Kind {
+pub static SECRETS: Resource = Resource::from_built_in_kind(&Kind {
     id: "secrets",
     names: ["secrets", "secret", "Secret"],
     default: set_defaults,
     validate,
     validate_update,
-    uses: |_| usage::single_unit_usage("secrets"),
+    uses: |_| usage::quota_usage_of_one("secrets"),
     selectable: &["type"],
     columns: &[("Name", 0), ("Type", 0), ("Data", 0), ("Age", 0)],
     cells: |now, secret| {
-        let (kind, count) = (text_or(&secret["type"], ""), data::entry_count(&secret["data"]));
+        let (kind, count) =
+            (non_empty_str_or(&secret["type"], ""), data::entry_count(&secret["data"]));
         vec![secret.name().into(), kind.into(), count.into(), age::age_cell(now, secret)]
     },
     ..Kind::DEFAULTS
@@ -42,8 +43,8 @@ fn set_defaults(secret: &mut Value) {
 
 fn validate(secret: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
-    data::check_keys(secret, "data", &mut causes);
-    data::check_size(data::decoded_size(&secret["data"]), "data", &mut causes);
+    data::check_data_keys(secret, "data", &mut causes);
+    data::check_total_data_size(data::base64_decoded_size(&secret["data"]), "data", &mut causes);
     causes.extend(check_required_keys(secret));
     causes
 }
@@ -88,5 +89,5 @@ fn validate_update(secret: &Value, live: &Value) -> Vec<StatusCause> {
     let same = secret["type"] == live["type"];
     let other =
         (!same).then(|| StatusCause::invalid("type", &secret["type"], "field is immutable"));
-    other.into_iter().chain(data::check_immutable(secret, live)).collect()
+    other.into_iter().chain(data::check_immutable_data_unchanged(secret, live)).collect()
 }

@@ -9,18 +9,18 @@ use rand::{Rng, rngs::SmallRng};
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, check_supported, ensure_object, format_labels, join_or,
-    list_objects_mut, set_if_empty, text_or,
+    Kind, age, array_items, check_value_is_one_of, ensure_object, format_labels,
+    join_with_commas_or, non_empty_str_or, objects_in_list_field_mut, set_if_empty,
 };
 use crate::{
     api::{
         ApiServer, Resource, StatusCause, admission::usage::ResourceAmounts, names,
-        quantity::Amount,
+        quantity::ParsedQuantity,
     },
     object::Meta,
 };
 
-pub static SERVICES: Resource = Resource::built_in(&Kind {
+pub static SERVICES: Resource = Resource::from_built_in_kind(&Kind {
     id: "services",
     names: ["services", "service", "Service"],
     short_names: &[Borrowed("svc")],
@@ -69,7 +69,7 @@ fn set_defaults(service: &mut Value) {
     if spec["type"] == "LoadBalancer" {
         set_if_empty(spec, "allocateLoadBalancerNodePorts", true);
     }
-    for port in list_objects_mut(spec, "ports") {
+    for port in objects_in_list_field_mut(spec, "ports") {
         set_if_empty(port, "protocol", "TCP");
         let number = port.get("port").cloned().unwrap_or_default();
         let unset = port.get("targetPort").is_none_or(|target| *target == 0 || *target == "");
@@ -95,7 +95,7 @@ fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     if !has_node_ports {
         return;
     }
-    for port in list_objects_mut(spec, "ports") {
+    for port in objects_in_list_field_mut(spec, "ports") {
         let same = |old: &&Value| old.get("port") == port.get("port");
         let before =
             array_items(&live["spec"]["ports"]).find(same).and_then(|old| old.get("nodePort"));
@@ -124,7 +124,7 @@ fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
             spec.remove(field);
         }
     }
-    for port in list_objects_mut(spec, "ports").filter(|_| loses_node_ports) {
+    for port in objects_in_list_field_mut(spec, "ports").filter(|_| loses_node_ports) {
         if array_items(&live["ports"]).any(|old| old.get("nodePort") == port.get("nodePort")) {
             port.remove("nodePort");
         }
@@ -170,7 +170,7 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
             .flat_map(|other| array_items(&other["spec"]["ports"]))
             .filter_map(|port| port["nodePort"].as_i64())
             .collect();
-        for port in list_objects_mut(spec, "ports") {
+        for port in objects_in_list_field_mut(spec, "ports") {
             if port.get("nodePort").is_none_or(|number| *number == 0) {
                 let number = pick_free_node_port(&mut api.rng, &taken);
                 taken.insert(number);
@@ -199,7 +199,7 @@ fn check_requested_ip(requested: &str, taken: &BTreeSet<&str>) -> Option<StatusC
     };
     let Ok(ip) = requested.parse::<std::net::Ipv4Addr>() else {
         let why = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
-        return Some(StatusCause::invalid_text("spec.clusterIPs[0]", requested, why));
+        return Some(StatusCause::invalid_string_value("spec.clusterIPs[0]", requested, why));
     };
     if ip.octets()[..2] != [10, 96] {
         return reject("the provided network does not match the current range");
@@ -238,8 +238,13 @@ fn validate(service: &Value) -> Vec<StatusCause> {
         }
     }
     let affinities = ["ClientIP", "None"];
-    check_supported(&spec["sessionAffinity"], "spec.sessionAffinity", &affinities, &mut causes);
-    check_supported(&spec["type"], "spec.type", &SERVICE_TYPES, &mut causes);
+    check_value_is_one_of(
+        &spec["sessionAffinity"],
+        "spec.sessionAffinity",
+        &affinities,
+        &mut causes,
+    );
+    check_value_is_one_of(&spec["type"], "spec.type", &SERVICE_TYPES, &mut causes);
     if kind == "ExternalName" && spec["externalName"].as_str().is_none_or(str::is_empty) {
         causes.push(StatusCause::required("spec.externalName", ""));
     }
@@ -251,7 +256,7 @@ fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<StatusCause>
     if name.is_empty() && named {
         causes.push(StatusCause::required(format!("{at}.name"), ""));
     } else if let Some(why) = names::check_dns_label(name).filter(|_| !name.is_empty()) {
-        causes.push(StatusCause::invalid_text(format!("{at}.name"), name, why));
+        causes.push(StatusCause::invalid_string_value(format!("{at}.name"), name, why));
     }
     for field in ["port", "targetPort"] {
         let number = if port[field].is_null() { Some(0) } else { port[field].as_i64() };
@@ -272,34 +277,35 @@ fn validate_update(service: &Value, live: &Value) -> Vec<StatusCause> {
 
 fn quota_usage(service: &Value) -> ResourceAmounts {
     let spec = &service["spec"];
-    let ports = Amount::from_count(array_items(&spec["ports"]).count());
-    let mut used = ResourceAmounts::from([("services".to_owned(), Amount::from_count(1))]);
+    let ports = ParsedQuantity::from_count(array_items(&spec["ports"]).count());
+    let mut used = ResourceAmounts::from([("services".to_owned(), ParsedQuantity::from_count(1))]);
     if has_node_ports(spec) {
         used.insert("services.nodeports".to_owned(), ports);
     }
     if spec["type"] == "LoadBalancer" {
-        used.insert("services.loadbalancers".to_owned(), Amount::from_count(1));
+        used.insert("services.loadbalancers".to_owned(), ParsedQuantity::from_count(1));
     }
     used
 }
 
 fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
     let spec = &service["spec"];
-    let kind = text_or(&spec["type"], "ClusterIP");
+    let kind = non_empty_str_or(&spec["type"], "ClusterIP");
     let ports: Vec<String> = array_items(&spec["ports"])
         .map(|port| {
             let number = &port["port"];
-            let protocol = text_or(&port["protocol"], "TCP");
+            let protocol = non_empty_str_or(&port["protocol"], "TCP");
             match port["nodePort"].as_i64().filter(|node_port| *node_port > 0) {
                 Some(node_port) => format!("{number}:{node_port}/{protocol}"),
                 None => format!("{number}/{protocol}"),
             }
         })
         .collect();
-    let given = join_or(array_items(&spec["externalIPs"]).filter_map(Value::as_str), "");
+    let given =
+        join_with_commas_or(array_items(&spec["externalIPs"]).filter_map(Value::as_str), "");
     let external = match (kind, given.as_str()) {
-        ("ExternalName", _) => text_or(&spec["externalName"], "<none>").to_owned(),
-        ("LoadBalancer", "") => join_or(
+        ("ExternalName", _) => non_empty_str_or(&spec["externalName"], "<none>").to_owned(),
+        ("LoadBalancer", "") => join_with_commas_or(
             array_items(&service["status"]["loadBalancer"]["ingress"])
                 .filter_map(|ingress| ingress["ip"].as_str()),
             "<pending>",
@@ -310,9 +316,9 @@ fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
     vec![
         service.name().into(),
         kind.into(),
-        text_or(&spec["clusterIP"], "<none>").into(),
+        non_empty_str_or(&spec["clusterIP"], "<none>").into(),
         external.into(),
-        join_or(ports.iter().map(String::as_str), "<none>").into(),
+        join_with_commas_or(ports.iter().map(String::as_str), "<none>").into(),
         age::age_cell(now, service),
         format_labels(&spec["selector"]).into(),
     ]

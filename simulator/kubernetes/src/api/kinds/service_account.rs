@@ -5,7 +5,7 @@ use std::borrow::Cow::Borrowed;
 use super::{Kind, age, array_items};
 use crate::{api::Resource, object::Meta};
 
-pub static SERVICE_ACCOUNTS: Resource = Resource::built_in(&Kind {
+pub static SERVICE_ACCOUNTS: Resource = Resource::from_built_in_kind(&Kind {
     id: "serviceaccounts",
     names: ["serviceaccounts", "serviceaccount", "ServiceAccount"],
     short_names: &[Borrowed("sa")],

@@ -5,15 +5,15 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, check_not_negative, ensure_object, list_objects_mut, object_field_mut,
-    pod, set_if_empty, warnings, workload,
+    Kind, age, array_items, check_not_negative, ensure_object, object_field_mut,
+    objects_in_list_field_mut, pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause, names},
     object::Meta,
 };
 
-pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
+pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&Kind {
     id: "statefulsets.apps",
     names: ["statefulsets", "statefulset", "StatefulSet"],
     short_names: &[Borrowed("sts")],
@@ -26,12 +26,12 @@ pub static STATEFUL_SETS: Resource = Resource::built_in(&Kind {
     warn: warnings::stateful_set_warnings,
     columns: &[("Name", 0), ("Ready", 0), ("Age", 0), ("Containers", 1), ("Images", 1)],
     cells: |now, set| {
-        let ready = workload::ready_cell(set);
+        let ready = workload::ready_replicas_table_cell(set);
         let mut cells = vec![set.name().into(), ready.into(), age::age_cell(now, set)];
-        cells.extend(workload::container_cells(set));
+        cells.extend(workload::container_and_image_cells(set));
         cells
     },
-    ..workload::KIND_DEFAULTS
+    ..workload::WORKLOAD_KIND_DEFAULTS
 });
 
 const MUTABLE_SPEC_FIELDS: [&str; 7] = [
@@ -60,7 +60,7 @@ fn set_defaults(set: &mut Value) {
         set_if_empty(ensure_object(retention), when, "Retain");
     }
     pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
-    for claim in list_objects_mut(spec, "volumeClaimTemplates") {
+    for claim in objects_in_list_field_mut(spec, "volumeClaimTemplates") {
         set_if_empty(claim, "apiVersion", "v1");
         set_if_empty(claim, "kind", "PersistentVolumeClaim");
         claim.insert("status".to_owned(), json!({"phase": "Pending"}));
@@ -76,7 +76,7 @@ fn validate(set: &Value) -> Vec<StatusCause> {
     let policy = spec["podManagementPolicy"].as_str().unwrap_or_default();
     if !["OrderedReady", "Parallel"].contains(&policy) {
         let why = "must be 'OrderedReady' or 'Parallel'";
-        causes.push(StatusCause::invalid_text("spec.podManagementPolicy", policy, why));
+        causes.push(StatusCause::invalid_string_value("spec.podManagementPolicy", policy, why));
     }
     let strategy = &spec["updateStrategy"];
     if !["RollingUpdate", "OnDelete"].contains(&strategy["type"].as_str().unwrap_or_default()) {
@@ -99,10 +99,10 @@ fn validate(set: &Value) -> Vec<StatusCause> {
     check_not_negative(&spec["ordinals"]["start"], "spec.ordinals.start", &mut causes);
     let service = spec["serviceName"].as_str().unwrap_or_default();
     if let Some(why) = names::check_dns_label(service).filter(|_| !service.is_empty()) {
-        causes.push(StatusCause::invalid_text("spec.serviceName", service, why));
+        causes.push(StatusCause::invalid_string_value("spec.serviceName", service, why));
     }
     workload::check_selector(spec, "empty selector is invalid for statefulset", &mut causes);
-    workload::check_template(&spec_for_template_validation(spec), &mut causes);
+    workload::check_pod_template(&spec_for_template_validation(spec), &mut causes);
     for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         if claim["metadata"]["name"].as_str().is_none_or(str::is_empty) {
             let at = format!("spec.volumeClaimTemplates[{index}].metadata.name");

@@ -5,10 +5,10 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{Kind, age, ensure_object, set_if_empty, text_or};
+use super::{Kind, age, ensure_object, non_empty_str_or, set_if_empty};
 use crate::{api::Resource, object::Meta};
 
-pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
+pub static STORAGE_CLASSES: Resource = Resource::from_built_in_kind(&Kind {
     id: "storageclasses.storage.k8s.io",
     api: ("storage.k8s.io", "v1"),
     names: ["storageclasses", "storageclass", "StorageClass"],
@@ -33,20 +33,20 @@ pub static STORAGE_CLASSES: Resource = Resource::built_in(&Kind {
 });
 
 /// Whether this is the default StorageClass, which PVCs without a `storageClassName` get.
-pub(super) fn is_default(class: &Value) -> bool {
+pub(super) fn is_default_storage_class(class: &Value) -> bool {
     class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
 }
 
 fn table_cells(now: Timestamp, class: &Value) -> Vec<Value> {
     let mut name = class.name().to_owned();
-    if is_default(class) {
+    if is_default_storage_class(class) {
         name.push_str(" (default)");
     }
     vec![
         name.into(),
-        text_or(&class["provisioner"], "").into(),
-        text_or(&class["reclaimPolicy"], "Delete").into(),
-        text_or(&class["volumeBindingMode"], "Immediate").into(),
+        non_empty_str_or(&class["provisioner"], "").into(),
+        non_empty_str_or(&class["reclaimPolicy"], "Delete").into(),
+        non_empty_str_or(&class["volumeBindingMode"], "Immediate").into(),
         class["allowVolumeExpansion"].as_bool().unwrap_or(false).into(),
         age::age_cell(now, class),
     ]

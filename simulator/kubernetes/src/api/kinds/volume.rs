@@ -7,13 +7,15 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, age, array_items, ensure_object, join_or, set_if_empty, text_or};
+use super::{
+    Kind, age, array_items, ensure_object, join_with_commas_or, non_empty_str_or, set_if_empty,
+};
 use crate::{
     api::{Resource, jsonpath::unquoted_text},
     object::{Meta, add_finalizer},
 };
 
-pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
+pub static PERSISTENT_VOLUMES: Resource = Resource::from_built_in_kind(&Kind {
     id: "persistentvolumes",
     names: ["persistentvolumes", "persistentvolume", "PersistentVolume"],
     short_names: &[Borrowed("pv")],
@@ -50,31 +52,32 @@ pub static PERSISTENT_VOLUMES: Resource = Resource::built_in(&Kind {
 fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
     let spec = &volume["spec"];
     let claim = &spec["claimRef"];
-    let claim = match (text_or(&claim["namespace"], ""), text_or(&claim["name"], "")) {
-        ("", "") => String::new(),
-        (namespace, name) => format!("{namespace}/{name}"),
-    };
+    let claim =
+        match (non_empty_str_or(&claim["namespace"], ""), non_empty_str_or(&claim["name"], "")) {
+            ("", "") => String::new(),
+            (namespace, name) => format!("{namespace}/{name}"),
+        };
     vec![
         volume.name().into(),
-        format_size(&spec["capacity"]["storage"]).into(),
+        format_size_cell(&spec["capacity"]["storage"]).into(),
         format_access_modes(&spec["accessModes"]).into(),
-        text_or(&spec["persistentVolumeReclaimPolicy"], "").into(),
+        non_empty_str_or(&spec["persistentVolumeReclaimPolicy"], "").into(),
         displayed_phase(volume).into(),
         claim.into(),
-        text_or(&spec["storageClassName"], "").into(),
-        text_or(&spec["volumeAttributesClassName"], "<unset>").into(),
-        text_or(&volume["status"]["reason"], "").into(),
+        non_empty_str_or(&spec["storageClassName"], "").into(),
+        non_empty_str_or(&spec["volumeAttributesClassName"], "<unset>").into(),
+        non_empty_str_or(&volume["status"]["reason"], "").into(),
         age::age_cell(now, volume),
-        text_or(&spec["volumeMode"], "<unset>").into(),
+        non_empty_str_or(&spec["volumeMode"], "<unset>").into(),
     ]
 }
 
 pub(super) fn displayed_phase(object: &Value) -> &str {
-    let phase = text_or(&object["status"]["phase"], "");
+    let phase = non_empty_str_or(&object["status"]["phase"], "");
     if object.is_terminating() { "Terminating" } else { phase }
 }
 
-pub(super) fn format_size(value: &Value) -> String {
+pub(super) fn format_size_cell(value: &Value) -> String {
     if value.is_null() { String::new() } else { unquoted_text(value) }
 }
 
@@ -87,5 +90,5 @@ pub(super) fn format_access_modes(value: &Value) -> String {
         "ReadWriteOncePod" => "RWOP",
         other => other,
     };
-    join_or(array_items(value).filter_map(Value::as_str).map(short), "")
+    join_with_commas_or(array_items(value).filter_map(Value::as_str).map(short), "")
 }

@@ -11,7 +11,7 @@ use super::array_items;
 use crate::{
     api::{
         names,
-        quantity::{Amount, NANOS_PER_MILLI, parse_nanos},
+        quantity::{NANOS_PER_MILLI, ParsedQuantity, parse_nanos},
     },
     object::Meta,
 };
@@ -52,7 +52,7 @@ pub(super) fn claim_warnings(spec: &Value, at: &str) -> Vec<String> {
 fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
     let text = amount.as_str()?;
     let is_fractional = parse_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
-    let shown = Amount::parse(text)?;
+    let shown = ParsedQuantity::parse(text)?;
     is_fractional
         .then(|| format!("{at}: fractional byte value \"{shown}\" is invalid, must be an integer"))
 }

@@ -7,13 +7,13 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Map, Value, json};
 
 use super::{
-    Kind, array_items, check_not_negative, join_or,
+    Kind, array_items, check_not_negative, join_with_commas_or,
     metadata_validation::{check_annotations, check_labels},
     pod,
 };
 use crate::{api::StatusCause, selector::selects};
 
-pub(super) const KIND_DEFAULTS: Kind = Kind {
+pub(super) const WORKLOAD_KIND_DEFAULTS: Kind = Kind {
     api: ("apps", "v1"),
     categories: &[Borrowed("all")],
     status: true,
@@ -22,12 +22,12 @@ pub(super) const KIND_DEFAULTS: Kind = Kind {
     ..Kind::DEFAULTS
 };
 
-pub(super) fn validate(deployment: &Value) -> Vec<StatusCause> {
+pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
     let spec = &deployment["spec"];
     let mut causes = Vec::new();
     check_not_negative(&spec["replicas"], "spec.replicas", &mut causes);
     check_selector(spec, "empty selector is invalid for deployment", &mut causes);
-    check_template(spec, &mut causes);
+    check_pod_template(spec, &mut causes);
     causes
 }
 
@@ -47,7 +47,7 @@ pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusC
     }
 }
 
-pub(super) fn check_template(spec: &Value, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
     let meta = &spec["template"]["metadata"];
     check_labels(&meta["labels"], "spec.template.labels", causes);
     check_annotations(&meta["annotations"], "spec.template.annotations", causes);
@@ -68,20 +68,20 @@ pub(super) fn check_selector_unchanged(object: &Value, live: &Value) -> Vec<Stat
     vec![StatusCause::invalid("spec.selector", selector, "field is immutable")]
 }
 
-pub(super) fn ready_cell(object: &Value) -> String {
+pub(super) fn ready_replicas_table_cell(object: &Value) -> String {
     let ready = object["status"]["readyReplicas"].as_i64().unwrap_or(0);
     format!("{ready}/{}", object["spec"]["replicas"].as_i64().unwrap_or(0))
 }
 
 /// Returns the "Containers" and "Images" table cells of a workload.
-pub(super) fn container_cells(object: &Value) -> [Value; 2] {
+pub(super) fn container_and_image_cells(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
     let values =
         |field: &'static str| array_items(containers).filter_map(move |it| it[field].as_str());
-    ["name", "image"].map(|field| join_or(values(field), "").into())
+    ["name", "image"].map(|field| join_with_commas_or(values(field), "").into())
 }
 
 /// Returns a replica count as a table cell. A missing count is shown as 0.
-pub(super) fn count_cell(value: &Value) -> Value {
+pub(super) fn replica_count_table_cell(value: &Value) -> Value {
     value.as_i64().unwrap_or(0).into()
 }

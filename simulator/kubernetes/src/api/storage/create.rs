@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{
     owners,
     store::object_key,
-    write::{WriteContext, WriteOutcome, check_size, check_type_meta},
+    write::{WriteContext, WriteOutcome, check_custom_resource_size, check_type_meta},
 };
 use crate::{
     api::{
@@ -47,7 +47,7 @@ impl ApiServer {
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
         check_type_meta(r, &mut object)?;
-        let mut warnings = self.decode(writer, r, &mut object)?;
+        let mut warnings = self.decode_request_object(writer, r, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
         let result = self.create_decoded(writer, r, object);
         if let Ok(object) = &result {
@@ -62,7 +62,7 @@ impl ApiServer {
         r: &Resource,
         mut object: Value,
     ) -> ApiResult<Arc<Value>> {
-        self.assign_name(r, &mut object);
+        self.assign_generated_name(r, &mut object);
         (r.rules.default)(&mut object);
         let (namespace, name) = object_key(&object);
         self.check_namespace(r, &namespace, &name)?;
@@ -88,8 +88,8 @@ impl ApiServer {
             let why = "resourceVersion should not be set on objects to be created";
             return Err(ApiError::new(500, "", why));
         }
-        check_size(writer, r, &object)?;
-        let object = self.commit(writer, r, object);
+        check_custom_resource_size(writer, r, &object)?;
+        let object = self.store_unless_dry_run(writer, r, object);
         // A real controller creates a namespace's `default` ServiceAccount within milliseconds, and pods need it.
         if r.id == NAMESPACES.id && !writer.dry_run {
             let account = json!({"metadata": {"namespace": name, "name": "default"}});
@@ -99,7 +99,7 @@ impl ApiServer {
         Ok(object)
     }
 
-    fn assign_name(&mut self, r: &Resource, object: &mut Value) {
+    fn assign_generated_name(&mut self, r: &Resource, object: &mut Value) {
         let base = object.text("/metadata/generateName").to_owned();
         let unnamed = object.name().is_empty();
         let namespace = object.namespace().to_owned();
@@ -134,8 +134,8 @@ impl ApiServer {
 
     fn validate_and_allocate(&mut self, r: &Resource, object: &mut Value) -> ApiResult<()> {
         let mut causes = Vec::from_iter(check_name(r, object));
-        causes.extend(kinds::validate(r, object));
-        causes.extend(self.validate_custom(r, object, None));
+        causes.extend(kinds::validate_object(r, object));
+        causes.extend(self.validate_custom_resource(r, object, None));
         if causes.is_empty() {
             causes = (r.rules.allocate)(self, object);
         }
@@ -151,5 +151,5 @@ fn check_name(r: &Resource, object: &Value) -> Option<StatusCause> {
     if name.is_empty() {
         return Some(StatusCause::required(at, "name or generateName is required"));
     }
-    (r.rules.check_name)(name).map(|why| StatusCause::invalid_text(at, name, why))
+    (r.rules.check_name)(name).map(|why| StatusCause::invalid_string_value(at, name, why))
 }

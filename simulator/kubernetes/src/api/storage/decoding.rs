@@ -9,14 +9,14 @@ use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, metadata,
     types::{
         TypeTable,
-        decode::{decode, decode_metadata},
+        decode::{decode_metadata, normalize_as_go_type},
     },
     wire::query::FieldValidation,
 };
 
 impl ApiServer {
     /// Checks `object` against its type and removes unknown fields. Returns warnings for unknown and duplicate fields.
-    pub(crate) fn decode(
+    pub(crate) fn decode_request_object(
         &self,
         writer: &WriteContext,
         r: &Resource,
@@ -32,10 +32,10 @@ impl ApiServer {
                     unknown
                 })
             }
-            (None, Some(of)) => decode(object, of),
+            (None, Some(of)) => normalize_as_go_type(object, of),
             (None, None) => Ok(Vec::new()),
         };
-        let unknown = decoded.map_err(|error| decode_error(r, &error.to_string()))?;
+        let unknown = decoded.map_err(|error| decoding_failed_error(r, &error.to_string()))?;
         let below_unknown = |path: &str| {
             let mut rests =
                 unknown.iter().filter_map(|unknown| path.strip_prefix(unknown.as_str()));
@@ -49,14 +49,15 @@ impl ApiServer {
             FieldValidation::Ignore => Ok(Vec::new()),
             FieldValidation::Warn => Ok(warnings),
             FieldValidation::Strict if warnings.is_empty() => Ok(warnings),
-            FieldValidation::Strict => {
-                Err(decode_error(r, &format!("strict decoding error: {}", warnings.join(", "))))
-            }
+            FieldValidation::Strict => Err(decoding_failed_error(
+                r,
+                &format!("strict decoding error: {}", warnings.join(", ")),
+            )),
         }
     }
 }
 
-fn decode_error(r: &Resource, why: &str) -> ApiError {
+fn decoding_failed_error(r: &Resource, why: &str) -> ApiError {
     let Resource { kind, version, .. } = r;
     let message = format!("{kind} in version {version:?} cannot be handled as a {kind}: {why}");
     ApiError::bad_request(message)

@@ -72,7 +72,7 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
     ) -> ApiResult<DeleteOutcome> {
-        let live = Arc::clone(self.stored(r, namespace, name)?);
+        let live = Arc::clone(self.get_in_storage_version(r, namespace, name)?);
         check_preconditions(r, &live, options)?;
         if r.rules.undeletable.contains(&name) {
             return Err(ApiError::forbidden(r, name, "this namespace may not be deleted"));
@@ -86,7 +86,7 @@ impl ApiServer {
         let marked = if object == *live || (finished && r.rules.grace.is_none()) {
             live
         } else {
-            self.commit(writer, r, object)
+            self.store_unless_dry_run(writer, r, object)
         };
         if finished {
             return Ok(DeleteOutcome::Gone(self.remove_from_store(writer, r, (*marked).clone())));

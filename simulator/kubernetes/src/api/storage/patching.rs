@@ -6,7 +6,10 @@ use serde_json::{Value, json};
 
 use super::write::WriteContext;
 use crate::{
-    api::{ApiError, ApiResult, ApiServer, Resource, resource::is_built_in, wire::json::type_name},
+    api::{
+        ApiError, ApiResult, ApiServer, Resource, resource::is_built_in,
+        wire::json::go_json_type_name,
+    },
     schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema},
 };
 
@@ -88,7 +91,7 @@ impl ApiServer {
         if kind != PatchKind::Json && !patch.is_object() {
             return Err(ApiError::bad_request(format!(
                 "error decoding patch: json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
-                type_name(patch)
+                go_json_type_name(patch)
             )));
         }
         let patched = match kind {

@@ -17,7 +17,7 @@ use super::watch_cache::WatchCacheWindow;
 use crate::object::Meta;
 
 type ObjectsByName = BTreeMap<String, Arc<Value>>;
-type Collection = BTreeMap<String, ObjectsByName>;
+type ObjectsByNamespace = BTreeMap<String, ObjectsByName>;
 
 /// How long the store keeps history. Every five minutes, kube-apiserver compacts history older than five minutes.
 const HISTORY_RETENTION_PERIOD: SignedDuration = SignedDuration::from_mins(5);
@@ -44,7 +44,7 @@ impl ChangeType {
 
 /// An entry of the store's history: the creation, update or deletion of one object.
 #[derive(Debug)]
-pub(crate) struct Change {
+pub(crate) struct HistoryEntry {
     pub(crate) revision: u64,
     at: Timestamp,
     pub(crate) resource: Arc<str>,
@@ -60,7 +60,7 @@ pub(crate) struct Change {
 
 /// How many times objects with the same resource, namespace and name were created and deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChurnCount {
+pub struct CreateDeleteCounts {
     pub created: u64,
     pub deleted: u64,
 }
@@ -70,14 +70,14 @@ const EVENTS_RESOURCE: &str = "events";
 
 /// All API objects at the current revision, and their recent history.
 pub(crate) struct Store {
-    collections: BTreeMap<Arc<str>, Collection>,
-    history: VecDeque<Arc<Change>>,
+    collections: BTreeMap<Arc<str>, ObjectsByNamespace>,
+    history: VecDeque<Arc<HistoryEntry>>,
     revision: u64,
     compacted: u64,
     last_compaction: Option<Timestamp>,
     /// Writes of Event objects, oldest first, used to expire them.
-    events: VecDeque<Arc<Change>>,
-    churn: BTreeMap<String, ChurnCount>,
+    events: VecDeque<Arc<HistoryEntry>>,
+    churn: BTreeMap<String, CreateDeleteCounts>,
     /// For each resource, the revisions that its watch cache still holds.
     windows: BTreeMap<Arc<str>, WatchCacheWindow>,
     wake: watch::Sender<u64>,
@@ -113,7 +113,7 @@ impl Store {
     }
 
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`.
-    pub(crate) fn churn_counts(&self) -> &BTreeMap<String, ChurnCount> {
+    pub(crate) fn churn_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         &self.churn
     }
 
@@ -156,7 +156,7 @@ impl Store {
         let names = collection.entry(namespace.clone()).or_default();
         let previous = names.insert(name.clone(), Arc::clone(&object));
         let verb = if previous.is_some() { ChangeType::Modified } else { ChangeType::Added };
-        self.record_change(Change {
+        self.record_change(HistoryEntry {
             revision: self.revision,
             at: now,
             resource,
@@ -176,7 +176,7 @@ impl Store {
 
     /// Removes Events older than `EVENT_TTL`. Runs whenever an Event is written, so that no timer is needed.
     fn expire_events(&mut self, now: Timestamp) {
-        let old = |change: &Arc<Change>| now.duration_since(change.at) >= EVENT_TTL;
+        let old = |change: &Arc<HistoryEntry>| now.duration_since(change.at) >= EVENT_TTL;
         while self.events.front().is_some_and(old) {
             let Some(written) = self.events.pop_front() else {
                 return;
@@ -203,7 +203,7 @@ impl Store {
         last["metadata"]["resourceVersion"] = self.revision.to_string().into();
         let object = Arc::new(last);
         let resource = self.intern_resource_id(resource);
-        self.record_change(Change {
+        self.record_change(HistoryEntry {
             revision: self.revision,
             at: now,
             resource,
@@ -221,7 +221,7 @@ impl Store {
     pub(crate) fn changes_since(
         &self,
         revision: u64,
-    ) -> Option<impl Iterator<Item = &Arc<Change>>> {
+    ) -> Option<impl Iterator<Item = &Arc<HistoryEntry>>> {
         let first = self.compacted + 1;
         let skip = (revision + 1).checked_sub(first)?;
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
@@ -233,7 +233,7 @@ impl Store {
     }
 
     /// Returns the objects of a resource as of `revision`, or `None` if that revision is compacted.
-    pub(crate) fn list_at(
+    pub(crate) fn list_at_revision(
         &self,
         resource: &str,
         namespace: Option<&str>,
@@ -243,7 +243,7 @@ impl Store {
             .list(resource, namespace)
             .map(|object| (object_key(object), Arc::clone(object)))
             .collect();
-        let undone: Vec<&Arc<Change>> = self.changes_since(revision)?.collect();
+        let undone: Vec<&Arc<HistoryEntry>> = self.changes_since(revision)?.collect();
         for change in undone.into_iter().rev() {
             let elsewhere = namespace.is_some_and(|only| only != change.namespace);
             if &*change.resource != resource || elsewhere {
@@ -266,9 +266,9 @@ impl Store {
         self.compacted = self.compacted.max(revision.min(self.revision));
     }
 
-    fn record_change(&mut self, change: Change) {
+    fn record_change(&mut self, change: HistoryEntry) {
         let now = change.at;
-        self.count_churn(&change);
+        self.count_create_or_delete(&change);
         // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
         if &*change.resource != EVENTS_RESOURCE {
             let window = self.windows.entry(Arc::clone(&change.resource));
@@ -278,7 +278,7 @@ impl Store {
         let age = |at: Timestamp| now.duration_since(at);
         if self.last_compaction.is_none_or(|at| age(at) >= HISTORY_RETENTION_PERIOD) {
             self.last_compaction = Some(now);
-            let old = |change: &&Arc<Change>| age(change.at) > HISTORY_RETENTION_PERIOD;
+            let old = |change: &&Arc<HistoryEntry>| age(change.at) > HISTORY_RETENTION_PERIOD;
             if let Some(last) = self.history.iter().take_while(old).last() {
                 self.compact(last.revision);
             }
@@ -286,7 +286,7 @@ impl Store {
         self.wake.send_replace(self.revision);
     }
 
-    fn count_churn(&mut self, change: &Change) {
+    fn count_create_or_delete(&mut self, change: &HistoryEntry) {
         if change.verb == ChangeType::Modified || &*change.resource == EVENTS_RESOURCE {
             return;
         }
@@ -335,7 +335,7 @@ mod tests {
         store.put(at(4), "things", object("c", 1));
         store.put(at(4), "others", object("d", 1));
 
-        let listed = store.list_at("things", Some("ns"), then).unwrap();
+        let listed = store.list_at_revision("things", Some("ns"), then).unwrap();
         let seen: Vec<_> = listed.iter().map(|it| (it.name(), it["value"].as_u64())).collect();
         assert_eq!(seen, [("a", Some(1)), ("b", Some(1))]);
     }
@@ -349,7 +349,7 @@ mod tests {
         assert_eq!(store.changes_since(first).unwrap().count(), 1);
         store.put(at(900), "things", object("a", 3));
         assert!(store.changes_since(first).is_none());
-        assert!(store.list_at("things", None, first).is_none());
+        assert!(store.list_at_revision("things", None, first).is_none());
         assert_eq!(store.changes_since(store.revision()).unwrap().count(), 0);
     }
 
@@ -375,7 +375,7 @@ mod tests {
         let last = store.remove(at(1), "things", (*created).clone()).unwrap();
         assert_eq!(last["metadata"]["resourceVersion"], "3");
         assert_eq!(store.revision(), 3);
-        let once = ChurnCount { created: 1, deleted: 1 };
+        let once = CreateDeleteCounts { created: 1, deleted: 1 };
         assert_eq!(store.churn_counts()["things ns/a"], once);
         assert!(store.remove(at(2), "things", (*created).clone()).is_none());
     }

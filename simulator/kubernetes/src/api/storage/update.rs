@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     owners,
-    write::{WriteContext, WriteOutcome, check_size, check_type_meta},
+    write::{WriteContext, WriteOutcome, check_custom_resource_size, check_type_meta},
 };
 use crate::{
     api::{
@@ -59,15 +59,15 @@ impl ApiServer {
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
         check_type_meta(r, &mut object)?;
-        let live = self.stored(r, object.namespace(), object.name())?;
+        let live = self.get_in_storage_version(r, object.namespace(), object.name())?;
         let live = self.registry.to_served_version(r, live);
-        let mut warnings = self.decode(writer, r, &mut object)?;
+        let mut warnings = self.decode_request_object(writer, r, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
-        let result = self.update_decoded(writer, r, subresource, object, &live);
+        let result = self.validate_and_store_update(writer, r, subresource, object, &live);
         WriteOutcome::from_result(result, warnings)
     }
 
-    fn update_decoded(
+    fn validate_and_store_update(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -87,7 +87,7 @@ impl ApiServer {
             object = self.update_managed_fields(writer, r, subresource, Some(live), &object);
         }
         if is_custom_status {
-            restore_all_metadata(&mut object, live);
+            revert_metadata_changes(&mut object, live);
         }
         if subresource.is_empty() {
             (r.rules.complete)(&mut object);
@@ -110,7 +110,7 @@ impl ApiServer {
                 return Err(ApiError::invalid(r, live.name(), &causes));
             }
         }
-        check_size(writer, r, &object)?;
+        check_custom_resource_size(writer, r, &object)?;
         Ok(self.commit_or_remove(writer, r, object, live))
     }
 
@@ -125,13 +125,13 @@ impl ApiServer {
         // kube-apiserver runs this validation twice and reports each error twice.
         let mut causes = [fixed.clone(), fixed].concat();
         if subresource.is_empty() {
-            causes.extend(kinds::validate(r, object));
+            causes.extend(kinds::validate_object(r, object));
             causes.extend((r.rules.validate_update)(object, live));
         }
         if subresource == "status" {
             causes.extend((r.rules.validate_status)(object));
         }
-        causes.extend(self.validate_custom(r, object, Some(live)));
+        causes.extend(self.validate_custom_resource(r, object, Some(live)));
         if causes.is_empty() {
             return Ok(());
         }
@@ -151,17 +151,18 @@ impl ApiServer {
             self.remove_from_store(writer, r, (**live).clone());
             return Arc::new(object);
         }
-        if object == **live && self.matches_stored(r, live) {
+        if object == **live && self.is_rewrite_a_no_op(r, live) {
             return Arc::clone(live);
         }
-        self.commit(writer, r, object)
+        self.store_unless_dry_run(writer, r, object)
     }
 
     /// Whether writing `served`, an object as clients see it, back to storage would be a no-op. Even an unedited object
     /// can differ from the stored one if it was stored under an earlier version of its CRD.
-    fn matches_stored(&self, r: &Resource, served: &Arc<Value>) -> bool {
+    fn is_rewrite_a_no_op(&self, r: &Resource, served: &Arc<Value>) -> bool {
         self.store.get(&r.id, served.namespace(), served.name()).is_some_and(|stored| {
-            Arc::ptr_eq(stored, served) || **stored == self.to_stored(r, (**served).clone())
+            Arc::ptr_eq(stored, served)
+                || **stored == self.convert_to_storage_version(r, (**served).clone())
         })
     }
 }
@@ -248,7 +249,7 @@ fn restore_server_metadata(object: &mut Value, live: &Value) {
 
 /// Undoes all metadata changes in `object` by copying from the stored object `live`, except for `managedFields`. Used
 /// for status updates of custom resources, which cannot change metadata but still record field ownership.
-fn restore_all_metadata(object: &mut Value, live: &Value) {
+fn revert_metadata_changes(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();
     set_or_remove(metadata::metadata_mut(object), "managedFields", managed);

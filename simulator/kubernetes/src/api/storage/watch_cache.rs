@@ -9,11 +9,11 @@ use std::collections::VecDeque;
 use jiff::{SignedDuration, Timestamp};
 
 /// The smallest capacity of the watch cache, as a number of changes.
-const MIN_CAPACITY: usize = 100;
-const MAX_CAPACITY: usize = 100 * 1024;
+const MIN_WATCH_CACHE_CAPACITY: usize = 100;
+const MAX_WATCH_CACHE_CAPACITY: usize = 100 * 1024;
 
 /// A full watch cache doubles its capacity if the changes that it holds cover less than this much time.
-const CHANGE_FRESHNESS_PERIOD: SignedDuration = SignedDuration::from_secs(75);
+const WATCH_CACHE_TARGET_HISTORY: SignedDuration = SignedDuration::from_secs(75);
 
 /// The range of revisions that one resource's watch cache currently holds.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct WatchCacheWindow {
 
 impl Default for WatchCacheWindow {
     fn default() -> Self {
-        Self { capacity: MIN_CAPACITY, changes: VecDeque::new(), has_evicted: false }
+        Self { capacity: MIN_WATCH_CACHE_CAPACITY, changes: VecDeque::new(), has_evicted: false }
     }
 }
 
@@ -45,10 +45,10 @@ impl WatchCacheWindow {
     fn resize(&mut self, now: Timestamp) {
         let age = |index: usize| self.changes.get(index).map(|(_, at)| now.duration_since(*at));
         let newest_quarter = self.capacity - self.capacity / 4;
-        if age(0).is_some_and(|age| age < CHANGE_FRESHNESS_PERIOD) {
-            self.capacity = (self.capacity * 2).min(MAX_CAPACITY);
-        } else if age(newest_quarter).is_some_and(|age| age > CHANGE_FRESHNESS_PERIOD) {
-            self.capacity = (self.capacity / 2).max(MIN_CAPACITY);
+        if age(0).is_some_and(|age| age < WATCH_CACHE_TARGET_HISTORY) {
+            self.capacity = (self.capacity * 2).min(MAX_WATCH_CACHE_CAPACITY);
+        } else if age(newest_quarter).is_some_and(|age| age > WATCH_CACHE_TARGET_HISTORY) {
+            self.capacity = (self.capacity / 2).max(MIN_WATCH_CACHE_CAPACITY);
         }
     }
 

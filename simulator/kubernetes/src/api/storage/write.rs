@@ -21,8 +21,8 @@ use crate::{
 };
 
 /// The maximum request size that etcd accepts (`--max-request-bytes`).
-const MAX_STORED_BYTES: usize = 1536 * 1024;
-const SIZE_CHECK_MIN_BYTES: usize = 4 * 1024;
+const ETCD_MAX_REQUEST_BYTES: usize = 1536 * 1024;
+const MIN_REQUEST_BYTES_TO_CHECK_SIZE: usize = 4 * 1024;
 
 /// The time, field manager and options of one write request.
 #[derive(Clone, Debug)]
@@ -57,10 +57,14 @@ impl<'a> WriteContext<'a> {
 }
 
 /// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds are not checked here.
-pub(crate) fn check_size(writer: &WriteContext, r: &Resource, object: &Value) -> ApiResult<()> {
+pub(crate) fn check_custom_resource_size(
+    writer: &WriteContext,
+    r: &Resource,
+    object: &Value,
+) -> ApiResult<()> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
-    let measured = writer.size >= SIZE_CHECK_MIN_BYTES && !is_built_in(r);
-    if measured && encode_json(object).len() > MAX_STORED_BYTES {
+    let measured = writer.size >= MIN_REQUEST_BYTES_TO_CHECK_SIZE && !is_built_in(r);
+    if measured && encode_json(object).len() > ETCD_MAX_REQUEST_BYTES {
         return Err(ApiError::new(500, "", "etcdserver: request is too large"));
     }
     Ok(())
@@ -86,12 +90,12 @@ impl WriteOutcome {
 }
 
 impl ApiServer {
-    pub(super) fn to_stored(&self, r: &Resource, object: Value) -> Value {
+    pub(super) fn convert_to_storage_version(&self, r: &Resource, object: Value) -> Value {
         conversion::to_storage_version(r, &self.registry.storage_version(r), object)
     }
 
     /// Stores the object, unless this is a dry run.
-    pub(crate) fn commit(
+    pub(crate) fn store_unless_dry_run(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -100,7 +104,7 @@ impl ApiServer {
         if writer.dry_run {
             return Arc::new(object);
         }
-        let object = self.to_stored(r, object);
+        let object = self.convert_to_storage_version(r, object);
         let stored = self.store.put(writer.now, &r.id, object);
         if r.id == DEFINITIONS.id {
             self.register_crd(writer.now, &stored);
@@ -119,11 +123,11 @@ impl ApiServer {
             return Arc::new(last);
         }
         let name = last.name().to_owned();
-        let last = self.to_stored(r, last);
+        let last = self.convert_to_storage_version(r, last);
         let fallback = Arc::new(last.clone());
         let removed = self.store.remove(writer.now, &r.id, last).unwrap_or(fallback);
         if r.id == DEFINITIONS.id {
-            self.registry.remove(&name);
+            self.registry.unregister_crd(&name);
             self.crd_queue.enqueue(writer.now, &name);
         }
         removed
@@ -139,7 +143,7 @@ impl ApiServer {
         if !r.namespaced {
             return Ok(());
         }
-        if !self.stored(&NAMESPACES, "", namespace)?.is_terminating() {
+        if !self.get_in_storage_version(&NAMESPACES, "", namespace)?.is_terminating() {
             return Ok(());
         }
         let why = format!(
@@ -195,7 +199,7 @@ pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> ApiResult<()>
         return Err(ApiError::bad_request(why));
     }
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let cause = StatusCause::invalid_text("kind", &kind, format!("must be {}", r.kind));
+    let cause = StatusCause::invalid_string_value("kind", &kind, format!("must be {}", r.kind));
     let given = Resource { kind: kind.into(), ..r.clone() };
     Err(ApiError::invalid(&given, &name, &[cause]))
 }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use super::{GoField, GoType, TypeTable};
 use crate::api::{
     metadata, quantity,
-    wire::{json::type_name, protobuf::is_zero},
+    wire::{json::go_json_type_name, protobuf::is_go_zero_value},
 };
 
 /// A decoding error, worded like the one from Go's JSON decoder.
@@ -19,7 +19,10 @@ pub(crate) struct DecodeError(String);
 type DecodeResult = Result<(), DecodeError>;
 
 /// Normalizes JSON in place, as decoding it into `go_type` would. Returns the paths of the dropped unknown fields.
-pub(crate) fn decode(value: &mut Value, go_type: &GoType) -> Result<Vec<String>, DecodeError> {
+pub(crate) fn normalize_as_go_type(
+    value: &mut Value,
+    go_type: &GoType,
+) -> Result<Vec<String>, DecodeError> {
     let mut decoder =
         Decoder { types: TypeTable::built_in(), holder: "", path: Vec::new(), unknown: Vec::new() };
     decoder.decode_value(value, go_type)?;
@@ -28,7 +31,7 @@ pub(crate) fn decode(value: &mut Value, go_type: &GoType) -> Result<Vec<String>,
 
 /// Decodes the `metadata` of a custom resource, and returns the paths of unknown fields.
 pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, DecodeError> {
-    let unknown = decode(&mut object["metadata"], &TypeTable::object_meta())?;
+    let unknown = normalize_as_go_type(&mut object["metadata"], &TypeTable::object_meta())?;
     Ok(unknown.iter().map(|path| format!("metadata.{path}")).collect())
 }
 
@@ -134,7 +137,7 @@ impl<'a> Decoder<'a> {
                 Some(_) if value.is_null() => dropped.push(name.clone()),
                 Some(field) => {
                     self.decode_value(value, &field.of)?;
-                    if is_omitted(field, value) {
+                    if is_dropped_by_omitempty(field, value) {
                         dropped.push(name.clone());
                     }
                 }
@@ -167,7 +170,7 @@ impl<'a> Decoder<'a> {
             Value::Number(number) => number.to_string(),
             _ => return Err(self.type_error(value, &GoType::Quantity)),
         };
-        let Some(canonical) = quantity::canonicalize(&text, finest) else {
+        let Some(canonical) = quantity::canonicalize_quantity(&text, finest) else {
             let rule = "^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$";
             let message = format!("quantities must match the regular expression '{rule}'");
             return Err(DecodeError(message));
@@ -199,7 +202,7 @@ impl<'a> Decoder<'a> {
             Value::Number(number) if matches!(of, GoType::Int32 | GoType::Int64) => {
                 format!("number {number}")
             }
-            other => type_name(other).to_owned(),
+            other => go_json_type_name(other).to_owned(),
         };
         let names: Vec<&str> = self.path.iter().filter_map(PathSegment::field_name).collect();
         let message = format!(
@@ -218,13 +221,13 @@ fn decode_time(value: &mut Value) -> DecodeResult {
         return Err(DecodeError(format!("parsing time {value}: not a string")));
     };
     let layout = "2006-01-02T15:04:05Z07:00";
-    let at = text.parse().map_err(|_| time_error(text, layout, text, "2006"))?;
+    let at = text.parse().map_err(|_| go_time_parse_error(text, layout, text, "2006"))?;
     *text = metadata::format_time(at);
     Ok(())
 }
 
 /// Builds the error of Go's `time.Parse` for `text`. `part` is the text that failed to match `expected` in `layout`.
-fn time_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
+fn go_time_parse_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
     let why = format!("cannot parse {part:?} as {expected:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))
 }
@@ -232,11 +235,11 @@ fn time_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeErr
 fn check_micro_time(value: &Value) -> DecodeResult {
     let text = value.as_str().unwrap_or_default();
     let layout = "2006-01-02T15:04:05.000000Z07:00";
-    text.parse::<jiff::Timestamp>().map_err(|_| time_error(text, layout, text, "2006"))?;
+    text.parse::<jiff::Timestamp>().map_err(|_| go_time_parse_error(text, layout, text, "2006"))?;
     let rest = text.get(19..).unwrap_or_default();
     let digits =
         rest.strip_prefix('.').map(|rest| rest.bytes().take_while(u8::is_ascii_digit).count());
-    if digits == Some(6) { Ok(()) } else { Err(time_error(text, layout, rest, ".000000")) }
+    if digits == Some(6) { Ok(()) } else { Err(go_time_parse_error(text, layout, rest, ".000000")) }
 }
 
 /// Whether `value` is a float without a fraction, such as `1.0` or `1e3`. YAML tools emit these, and integer fields
@@ -257,12 +260,12 @@ fn zero_value(of: &GoType) -> Value {
 }
 
 /// Whether Go's `omitempty` drops `value`. It drops empty optional lists and maps, and zeros in non-pointer fields.
-fn is_omitted(field: &GoField, value: &Value) -> bool {
+fn is_dropped_by_omitempty(field: &GoField, value: &Value) -> bool {
     match (&field.of, value) {
         (GoType::List(_), Value::Array(items)) => items.is_empty() && !field.required,
         (GoType::Map(_), Value::Object(entries)) => entries.is_empty() && !field.required,
         (GoType::Text | GoType::Bool | GoType::Int32 | GoType::Int64 | GoType::Float, _) => {
-            is_zero(value) && !field.keeps_zero
+            is_go_zero_value(value) && !field.keeps_zero
         }
         _ => false,
     }
@@ -278,7 +281,8 @@ mod tests {
         let version = object["apiVersion"].as_str().unwrap().to_owned();
         let kind = object["kind"].as_str().unwrap().to_owned();
         let of = TypeTable::built_in().type_of_kind(&version, &kind).unwrap();
-        let unknown = decode(&mut object, of).map_err(|mismatch| mismatch.to_string())?;
+        let unknown =
+            normalize_as_go_type(&mut object, of).map_err(|mismatch| mismatch.to_string())?;
         Ok((object, unknown))
     }
 

@@ -64,8 +64,8 @@ pub(super) struct TypeTable {
 
 impl TypeTable {
     pub(super) fn built_in() -> &'static Self {
-        static SHARED: OnceLock<TypeTable> = OnceLock::new();
-        SHARED.get_or_init(|| run_with_fixed_entropy(Self::from_openapi))
+        static BUILT_IN_TYPE_TABLE: OnceLock<TypeTable> = OnceLock::new();
+        BUILT_IN_TYPE_TABLE.get_or_init(|| run_with_fixed_entropy(Self::from_openapi))
     }
 
     pub(super) fn type_of_kind(&self, api_version: &str, kind: &str) -> Option<&GoType> {
@@ -84,7 +84,9 @@ impl TypeTable {
         let mut types = Self::default();
         for (name, schema) in &recorded_schemas().definitions {
             if let Some(properties) = schema["properties"].as_object() {
-                types.structs.insert(name.as_str().into(), read_struct(name, schema, properties));
+                types
+                    .structs
+                    .insert(name.as_str().into(), go_struct_from_schema(name, schema, properties));
             }
         }
         let kinds = recorded_schemas().kinds.iter();
@@ -95,7 +97,7 @@ impl TypeTable {
     }
 }
 
-fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> GoStruct {
+fn go_struct_from_schema(name: &str, schema: &Value, properties: &Map<String, Value>) -> GoStruct {
     let mut parts = name.rsplitn(4, '.');
     let required: Vec<&str> =
         schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -103,16 +105,17 @@ fn read_struct(name: &str, schema: &Value, properties: &Map<String, Value>) -> G
     let (name, package, group) = (part(), part(), part());
     let message = format!("{group}.{package}.{name}");
     let fields = properties.iter().map(|(name, schema)| {
-        let keeps_zero = schema.get("default").is_some() || protobuf::keeps_zero(&message, name);
+        let keeps_zero =
+            schema.get("default").is_some() || protobuf::field_keeps_zero_value(&message, name);
         let required = required.contains(&name.as_str());
-        (name.clone(), GoField { of: read_type(schema), required, keeps_zero })
+        (name.clone(), GoField { of: go_type_from_schema(schema), required, keeps_zero })
     });
     GoStruct { name: name.to_owned(), package: package.to_owned(), fields: fields.collect() }
 }
 
-fn read_type(schema: &Value) -> GoType {
+fn go_type_from_schema(schema: &Value) -> GoType {
     if let Some(name) = ref_name(schema) {
-        return named_type(name);
+        return go_type_for_schema_name(name);
     }
     match (schema["type"].as_str(), schema["format"].as_str()) {
         (Some("string"), Some("date-time")) => GoType::Time,
@@ -122,15 +125,15 @@ fn read_type(schema: &Value) -> GoType {
         (Some("integer"), Some("int32")) => GoType::Int32,
         (Some("integer"), _) => GoType::Int64,
         (Some("number"), _) => GoType::Float,
-        (Some("array"), _) => GoType::List(Box::new(read_type(&schema["items"]))),
+        (Some("array"), _) => GoType::List(Box::new(go_type_from_schema(&schema["items"]))),
         (Some("object"), _) if schema["additionalProperties"].is_object() => {
-            GoType::Map(Box::new(read_type(&schema["additionalProperties"])))
+            GoType::Map(Box::new(go_type_from_schema(&schema["additionalProperties"])))
         }
         _ => GoType::Any,
     }
 }
 
-fn named_type(name: &str) -> GoType {
+fn go_type_for_schema_name(name: &str) -> GoType {
     let props = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps";
     let props = || Box::new(GoType::Struct(props.into()));
     match name.rsplit('.').next().unwrap_or_default() {

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    rest::{ApiCall, HandlerResult, Target},
+    rest::{HandlerResult, ParsedApiRequest, ResourcePath},
     write::{created_response, replace_condition},
 };
 use crate::{
@@ -40,7 +40,7 @@ impl ApiServer {
         node: &str,
         uid: &str,
     ) -> ApiResult<()> {
-        let pod = self.stored(&PODS, namespace, name)?;
+        let pod = self.get_in_storage_version(&PODS, namespace, name)?;
         if !uid.is_empty() && uid != pod.uid() {
             let why = format!(
                 "Precondition failed: UID in precondition: {uid}, UID in object meta: {}",
@@ -48,12 +48,16 @@ impl ApiServer {
             );
             return Err(ApiError::conflict(&PODS, name, why));
         }
-        let bound = pod_bound_to_node(pod, node, &metadata::format_time(writer.now))?;
+        let bound = copy_pod_with_node_binding(pod, node, &metadata::format_time(writer.now))?;
         writer.tracked = true;
         self.update_object(&writer, &PODS, "binding", bound).map(drop)
     }
 
-    pub(crate) fn handle_binding(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_binding(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let (writer, binding) = self.read_subresource_body(call, target, "Binding")?;
         let node = binding["target"]["name"].as_str().unwrap_or_default();
         if node.is_empty() {
@@ -66,7 +70,7 @@ impl ApiServer {
     }
 }
 
-fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
+fn copy_pod_with_node_binding(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
     let name = pod.name();
     let conflict = |why: String| {
         let r = Resource { plural: "pods/binding".into(), ..PODS.clone() };

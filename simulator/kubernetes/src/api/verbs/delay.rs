@@ -17,18 +17,18 @@ const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 impl ApiServer {
     /// Returns until when the server must hold `request`, which came in at `arrived`, or `None` to handle it now. The
     /// caller should ask again when the store changes, because a change can end the wait early.
-    pub fn waits(
+    pub fn delayed_until(
         &mut self,
         arrived: Timestamp,
         now: Timestamp,
         request: &Request,
     ) -> Option<Timestamp> {
-        self.step(now);
+        self.reconcile_due_crds(now);
         let until = match *request.method() {
             Method::GET => self.revision_wait_deadline(arrived, request.uri().query()?),
             Method::POST => {
-                let r = self.custom_resource_at(request.uri().path())?;
-                self.create_delay_deadline(arrived, r)
+                let r = self.crd_resource_for_path(request.uri().path())?;
+                self.new_crd_create_delay_end(arrived, r)
             }
             _ => None,
         };
@@ -42,11 +42,11 @@ impl ApiServer {
         let query = Query::parse(Some(query));
         let requested = query.resource_version().ok()??;
         // A watch does not wait: it reports the error in its event stream.
-        (requested > self.store.revision() && !query.is_enabled("watch"))
+        (requested > self.store.revision() && !query.is_flag_true("watch"))
             .then_some(arrived + REVISION_WAIT_TIMEOUT)
     }
 
-    fn custom_resource_at(&self, path: &str) -> Option<&Resource> {
+    fn crd_resource_for_path(&self, path: &str) -> Option<&Resource> {
         let mut parts = path.strip_prefix("/apis/")?.split('/');
         let (group, version) = (parts.next()?, parts.next()?);
         let r = self.registry.find(group, version, parts.next_back()?)?;

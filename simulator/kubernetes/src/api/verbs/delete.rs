@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{ApiCall, HandlerResult, Target};
+use super::rest::{HandlerResult, ParsedApiRequest, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -21,7 +21,11 @@ use crate::{
 };
 
 impl ApiServer {
-    pub(crate) fn handle_delete(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_delete(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let options = parse_delete_options(call)?;
         let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
         let place = (target.namespace(), target.name());
@@ -40,9 +44,9 @@ impl ApiServer {
     /// Returns the objects that a `DELETE` of this path and query would delete, or `None` if the path is not a
     /// collection.
     #[must_use]
-    pub fn collection_delete_targets(&self, path: &str) -> Option<Vec<Arc<Value>>> {
+    pub fn objects_deleted_by_request(&self, path: &str) -> Option<Vec<Arc<Value>>> {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let target = self.resolve_target(path).ok().filter(|target| target.name.is_none())?;
+        let target = self.parse_resource_path(path).ok().filter(|target| target.name.is_none())?;
         let selector = self.parse_selector(&Query::parse(Some(query)), &target).ok()?;
         let namespace = target.namespace.as_deref();
         Some(self.list_page(&target.r, namespace, &selector, &Query::default()).ok()?.objects)
@@ -50,8 +54,8 @@ impl ApiServer {
 
     pub(crate) fn handle_delete_collection(
         &mut self,
-        call: &ApiCall,
-        target: &Target,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
     ) -> HandlerResult {
         // Only list and watch work across all namespaces.
         if target.namespace.is_none() && (target.r.namespaced || !target.r.rules.delete_collection)
@@ -59,7 +63,7 @@ impl ApiServer {
             if is_built_in(&target.r) {
                 return Err(ApiError::method_not_allowed());
             }
-            return Err(ApiError::page_not_found());
+            return Err(ApiError::plain_text_not_found());
         }
         let options = parse_delete_options(call)?;
         let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
@@ -90,7 +94,7 @@ struct ParsedDeleteOptions {
     accepted_only: bool,
 }
 
-fn parse_delete_options(call: &ApiCall) -> ApiResult<ParsedDeleteOptions> {
+fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOptions> {
     let body = call.request.body();
     let given =
         if body.is_empty() { Value::Null } else { json::parse_options(body, call.media_type())? };
@@ -105,7 +109,7 @@ fn parse_delete_options(call: &ApiCall) -> ApiResult<ParsedDeleteOptions> {
     let orphan = given["orphanDependents"].as_bool();
     if let (Some(policy), Some(_)) = (policy, orphan) {
         let why = "orphanDependents and deletionPropagation cannot be both set";
-        let cause = StatusCause::invalid_text("propagationPolicy", policy, why);
+        let cause = StatusCause::invalid_string_value("propagationPolicy", policy, why);
         return Err(ApiError::invalid_options("DeleteOptions", &[cause]));
     }
     let propagation = match (policy, orphan) {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::{
-    rest::{ApiCall, HandlerResult, Target},
+    rest::{HandlerResult, ParsedApiRequest, ResourcePath},
     write::{created_response, replace_condition},
 };
 use crate::{
@@ -47,7 +47,7 @@ impl ApiServer {
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
     ) -> ApiResult<()> {
-        let pod = Arc::clone(self.stored(&PODS, namespace, name)?);
+        let pod = Arc::clone(self.get_in_storage_version(&PODS, namespace, name)?);
         self.consume_disruption_budget(writer, &pod)?;
         // As in kube-apiserver, the budget is consumed even if a precondition then fails.
         check_preconditions(&PODS, &pod, options)?;
@@ -57,7 +57,11 @@ impl ApiServer {
         self.delete_object(writer, &PODS, (namespace, name), &options).map(drop)
     }
 
-    pub(crate) fn handle_eviction(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_eviction(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let (writer, eviction) = self.read_subresource_body(call, target, "Eviction")?;
         let given = &eviction["deleteOptions"];
         let text = |value: &Value| value.as_str().map(str::to_owned);

@@ -46,7 +46,7 @@ impl ApiServer {
         selector: &Selector,
         query: &Query,
     ) -> ApiResult<ListPage> {
-        list_options::check_list(query)?;
+        list_options::check_list_options(query)?;
         let from_cache = query.get("resourceVersion") == Some("0");
         let resume = query.get("continue");
         if resume.is_some() && !from_cache && query.get("resourceVersion").is_some() {
@@ -120,7 +120,7 @@ impl ApiServer {
         if revision > current {
             return Err(revision_too_large_error(revision, current));
         }
-        self.store.list_at(&r.id, namespace, revision).ok_or_else(|| {
+        self.store.list_at_revision(&r.id, namespace, revision).ok_or_else(|| {
             let why = if resumed {
                 "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list."
             } else {

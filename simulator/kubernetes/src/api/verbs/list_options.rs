@@ -3,10 +3,10 @@
 use crate::api::{ApiError, ApiResult, StatusCause, wire::query::Query};
 
 const VERSION_MATCH_PARAM: &str = "resourceVersionMatch";
-const MATCH_WITH_CONTINUE_MESSAGE: &str =
+const MATCH_AND_CONTINUE_ERROR: &str =
     "resourceVersionMatch is forbidden when continue is provided";
 
-pub(crate) fn check_list(query: &Query) -> ApiResult<()> {
+pub(crate) fn check_list_options(query: &Query) -> ApiResult<()> {
     let mut causes = Vec::new();
     if let Some(matching) = query.get(VERSION_MATCH_PARAM) {
         let version = query.get("resourceVersion");
@@ -15,7 +15,7 @@ pub(crate) fn check_list(query: &Query) -> ApiResult<()> {
             causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, why));
         }
         if query.get("continue").is_some() {
-            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_WITH_CONTINUE_MESSAGE));
+            causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_AND_CONTINUE_ERROR));
         }
         if !["Exact", "NotOlderThan"].contains(&matching) {
             let known = ["Exact", "NotOlderThan", ""];
@@ -30,10 +30,10 @@ pub(crate) fn check_list(query: &Query) -> ApiResult<()> {
         let why = "sendInitialEvents is forbidden for list";
         causes.push(StatusCause::forbidden("sendInitialEvents", why));
     }
-    causes_to_result(&causes)
+    fail_if_any_cause(&causes)
 }
 
-pub(crate) fn check_watch(query: &Query) -> ApiResult<()> {
+pub(crate) fn check_watch_options(query: &Query) -> ApiResult<()> {
     let matching = query.get(VERSION_MATCH_PARAM);
     let initial = query.contains("sendInitialEvents");
     let mut causes = Vec::new();
@@ -52,11 +52,11 @@ pub(crate) fn check_watch(query: &Query) -> ApiResult<()> {
         }
     }
     if query.get("continue").is_some() {
-        causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_WITH_CONTINUE_MESSAGE));
+        causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_AND_CONTINUE_ERROR));
     }
-    causes_to_result(&causes)
+    fail_if_any_cause(&causes)
 }
 
-fn causes_to_result(causes: &[StatusCause]) -> ApiResult<()> {
+fn fail_if_any_cause(causes: &[StatusCause]) -> ApiResult<()> {
     if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid_options("ListOptions", causes)) }
 }

@@ -9,9 +9,9 @@ use serde_json::Value;
 use super::{
     list::revision_too_large_error,
     list_options,
-    rest::{ApiCall, ApiResponse, HandlerResult, Target},
+    rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath},
     selector::Selector,
-    watch::{Watch, WatchStart},
+    watch::{InitialEventsMode, Watch},
 };
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -25,9 +25,13 @@ use crate::api::{
 const DEFAULT_WATCH_TIMEOUT_SECS: std::ops::Range<i64> = 1800..3600;
 
 impl ApiServer {
-    pub(crate) fn handle_get(&self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_get(
+        &self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let requested = call.query.resource_version().map_err(into_internal_error)?;
-        let stored = self.stored(&target.r, target.namespace(), target.name())?;
+        let stored = self.get_in_storage_version(&target.r, target.namespace(), target.name())?;
         let current = self.store.revision();
         if let Some(requested) = requested.filter(|requested| *requested > current) {
             return Err(revision_too_large_error(requested, current));
@@ -35,7 +39,11 @@ impl ApiServer {
         self.object_response(call, &target.r, 200, stored)
     }
 
-    pub(crate) fn handle_list(&self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_list(
+        &self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let renderer = self.renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
@@ -47,7 +55,11 @@ impl ApiServer {
         Ok(Reply::from_bytes(200, "application/json", body).into())
     }
 
-    pub(crate) fn handle_watch(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_watch(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let renderer = self.renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let (start, cursor) = self.watch_start_position(&call.query)?;
@@ -62,7 +74,7 @@ impl ApiServer {
             namespace: target.namespace.clone(),
             selector,
             renderer,
-            bookmarks: call.query.is_enabled("allowWatchBookmarks"),
+            bookmarks: call.query.is_flag_true("allowWatchBookmarks"),
             start,
             cursor,
             known: cursor,
@@ -74,20 +86,26 @@ impl ApiServer {
         Ok(ApiResponse::Watch(Box::new(Watch::with_timeout(call.now, timeout, watch))))
     }
 
-    fn watch_start_position(&self, query: &Query) -> ApiResult<(WatchStart, u64)> {
+    fn watch_start_position(&self, query: &Query) -> ApiResult<(InitialEventsMode, u64)> {
         let requested = query.resource_version().map_err(into_internal_error)?;
-        list_options::check_watch(query)?;
+        list_options::check_watch_options(query)?;
         let requested = requested.unwrap_or(0);
         let current = self.store.revision();
         Ok(match query.contains("sendInitialEvents") {
-            true if query.is_enabled("sendInitialEvents") => (WatchStart::State, requested),
-            true if requested == 0 => (WatchStart::Changes, current),
-            false if requested == 0 => (WatchStart::State, current),
-            _ => (WatchStart::Changes, requested),
+            true if query.is_flag_true("sendInitialEvents") => {
+                (InitialEventsMode::State, requested)
+            }
+            true if requested == 0 => (InitialEventsMode::Changes, current),
+            false if requested == 0 => (InitialEventsMode::State, current),
+            _ => (InitialEventsMode::Changes, requested),
         })
     }
 
-    pub(crate) fn parse_selector(&self, query: &Query, target: &Target) -> ApiResult<Selector> {
+    pub(crate) fn parse_selector(
+        &self,
+        query: &Query,
+        target: &ResourcePath,
+    ) -> ApiResult<Selector> {
         let selectable =
             self.registry.custom_version(&target.r).map(|version| &version.selectable[..]);
         let (labels, fields) = (query.get("labelSelector"), query.get("fieldSelector"));
@@ -98,10 +116,14 @@ impl ApiServer {
         self.logs = Some(source);
     }
 
-    pub(crate) fn handle_log(&self, call: &ApiCall, target: &Target) -> HandlerResult {
-        let pod = self.stored(&PODS, target.namespace(), target.name())?;
+    pub(crate) fn handle_log(
+        &self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
+        let pod = self.get_in_storage_version(&PODS, target.namespace(), target.name())?;
         let containers: Vec<&str> =
-            usage::containers(&pod["spec"]).filter_map(|it| it["name"].as_str()).collect();
+            usage::all_containers(&pod["spec"]).filter_map(|it| it["name"].as_str()).collect();
         let container = match (call.query.get("container"), containers.as_slice()) {
             (Some(named), known) if known.contains(&named) => named,
             (Some(named), _) => {
@@ -132,14 +154,14 @@ impl ApiServer {
         let source = self.logs.as_ref().ok_or_else(|| {
             ApiError::not_modelled("pods/log: this simulation has no source of container logs")
         })?;
-        if call.query.is_enabled("follow") {
+        if call.query.is_flag_true("follow") {
             return Err(ApiError::not_modelled("following a log; retry without -f"));
         }
         let mut lines = source(&LogRequest {
             namespace: target.namespace().to_owned(),
             pod: target.name().to_owned(),
             container: container.to_owned(),
-            previous: call.query.is_enabled("previous"),
+            previous: call.query.is_flag_true("previous"),
         })?;
         if let Some(tail) = tail {
             let tail = usize::try_from(tail).unwrap_or(usize::MAX);

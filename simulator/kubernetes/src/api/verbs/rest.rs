@@ -47,7 +47,7 @@ pub(crate) type HandlerResult = Result<ApiResponse, ApiError>;
 
 /// The resource, namespace, name and subresource in a request path.
 #[derive(Clone, Debug)]
-pub(crate) struct Target {
+pub(crate) struct ResourcePath {
     pub(crate) r: Arc<Resource>,
     pub(crate) namespace: Option<String>,
     pub(crate) name: Option<String>,
@@ -55,13 +55,13 @@ pub(crate) struct Target {
 }
 
 /// An HTTP request with its parsed query string and the current time.
-pub(crate) struct ApiCall<'a> {
+pub(crate) struct ParsedApiRequest<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
     pub(crate) query: Query,
 }
 
-impl<'a> ApiCall<'a> {
+impl<'a> ParsedApiRequest<'a> {
     pub(crate) fn header(&self, name: &str) -> &'a str {
         let value = self.request.headers().get(name);
         value.and_then(|value| value.to_str().ok()).unwrap_or_default()
@@ -89,7 +89,7 @@ impl<'a> ApiCall<'a> {
             let unreadable = name.chars().enumerate().find(|(_, c)| c.is_control());
             unreadable.map(|(at, c)| {
                 let why = format!("invalid character U+{:04X} (at position {at})", u32::from(c));
-                StatusCause::invalid_text("fieldManager", name, why)
+                StatusCause::invalid_string_value("fieldManager", name, why)
             })
         };
         cause.map_or(Ok(()), |cause| Err(ApiError::invalid_options(options, &[cause])))
@@ -125,26 +125,32 @@ impl ApiServer {
     pub fn handle(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
         let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
-        let call = ApiCall { now, request, query: Query::parse(request.uri().query()) };
-        self.step(now);
+        let call = ParsedApiRequest { now, request, query: Query::parse(request.uri().query()) };
+        self.reconcile_due_crds(now);
         let response = self.route(&call);
         response.unwrap_or_else(|error| ApiResponse::Reply(error.into()))
     }
 
-    fn route(&mut self, call: &ApiCall) -> HandlerResult {
+    fn route(&mut self, call: &ParsedApiRequest) -> HandlerResult {
         let path = call.request.uri().path();
         if call.request.body().len() > MAX_BODY_BYTES {
             return Err(ApiError::too_large(MAX_BODY_BYTES));
         }
         if let Some(reply) = self.handle_non_resource_url(call, path)? {
-            self.count_request(call.client_name(), format!("get {}", path_prefix(path)));
+            self.count_request(
+                call.client_name(),
+                format!("get {}", first_three_path_segments(path)),
+            );
             return Ok(ApiResponse::Reply(reply));
         }
         if let Some(reply) = self.handle_review(call, path)? {
-            self.count_request(call.client_name(), format!("create {}", path_prefix(path)));
+            self.count_request(
+                call.client_name(),
+                format!("create {}", first_three_path_segments(path)),
+            );
             return Ok(ApiResponse::Reply(reply));
         }
-        let target = self.resolve_target(path)?;
+        let target = self.parse_resource_path(path)?;
         let verb = request_verb(call, &target);
         let subresource = match target.subresource.as_str() {
             "" => String::new(),
@@ -165,7 +171,12 @@ impl ApiServer {
         response
     }
 
-    fn dispatch_verb(&mut self, call: &ApiCall, target: &Target, verb: &str) -> HandlerResult {
+    fn dispatch_verb(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+        verb: &str,
+    ) -> HandlerResult {
         match (verb, target.subresource.as_str()) {
             ("get", "" | "status") => self.handle_get(call, target),
             ("list", "") => self.handle_list(call, target),
@@ -183,13 +194,13 @@ impl ApiServer {
         }
     }
 
-    pub(super) fn resolve_target(&self, path: &str) -> ApiResult<Target> {
+    pub(super) fn parse_resource_path(&self, path: &str) -> ApiResult<ResourcePath> {
         let segments: Vec<String> = path.trim_matches('/').split('/').map(percent_decode).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let (group, version, rest) = match segments.as_slice() {
             ["api", version, rest @ ..] => ("", *version, rest),
             ["apis", group, version, rest @ ..] => (*group, *version, rest),
-            _ => return Err(ApiError::page_not_found()),
+            _ => return Err(ApiError::plain_text_not_found()),
         };
         let (namespace, rest) = match rest {
             ["namespaces", namespace, plural, ..]
@@ -203,10 +214,10 @@ impl ApiServer {
             [plural] => (*plural, None, ""),
             [plural, name] => (*plural, Some((*name).to_owned()), ""),
             [plural, name, subresource] => (*plural, Some((*name).to_owned()), *subresource),
-            _ => return Err(ApiError::unknown_path()),
+            _ => return Err(ApiError::unknown_api_path()),
         };
         let unknown = |built_in: bool| {
-            if built_in { ApiError::unknown_path() } else { ApiError::page_not_found() }
+            if built_in { ApiError::unknown_api_path() } else { ApiError::plain_text_not_found() }
         };
         let r = self.registry.find(group, version, plural);
         let r = r.ok_or_else(|| unknown(BUILT_INS.iter().any(|r| r.group == group)))?;
@@ -218,15 +229,15 @@ impl ApiServer {
         if !has_subresource(r, subresource)? {
             return Err(match &name {
                 Some(name) if !is_built_in(r) => ApiError::not_found(r, name),
-                _ => ApiError::unknown_path(),
+                _ => ApiError::unknown_api_path(),
             });
         }
         let subresource = subresource.to_owned();
-        Ok(Target { r: Arc::clone(r), namespace, name, subresource })
+        Ok(ResourcePath { r: Arc::clone(r), namespace, name, subresource })
     }
 
     /// Returns the renderer for the response format that the `Accept` header requests.
-    pub(crate) fn renderer(&self, call: &ApiCall, r: &Resource) -> ApiResult<Renderer> {
+    pub(crate) fn renderer(&self, call: &ParsedApiRequest, r: &Resource) -> ApiResult<Renderer> {
         let form =
             ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
         let printer = match self.registry.custom_version(r) {
@@ -243,20 +254,20 @@ fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE);
     let is_protobuf = content_type
         .and_then(|value| value.to_str().ok())
-        .is_some_and(|value| value.split(';').next() == Some(protobuf::MEDIA_TYPE));
+        .is_some_and(|value| value.split(';').next() == Some(protobuf::K8S_PROTOBUF_MEDIA_TYPE));
     if !is_protobuf || request.method() == Method::PATCH || request.body().is_empty() {
         return None;
     }
     // An error is reported later, when the expected kind is known.
-    let object = protobuf::to_json(request.body()).ok()?;
+    let object = protobuf::decode_protobuf_to_json(request.body()).ok()?;
     let mut converted = request.clone();
     converted.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     *converted.body_mut() = encode_json(&object);
     Some(converted)
 }
 
-fn request_verb(call: &ApiCall, target: &Target) -> &'static str {
-    let watches = call.query.is_enabled("watch");
+fn request_verb(call: &ParsedApiRequest, target: &ResourcePath) -> &'static str {
+    let watches = call.query.is_flag_true("watch");
     match (call.request.method(), &target.name) {
         (&Method::GET, None) if watches => "watch",
         (&Method::GET, None) => "list",
@@ -283,12 +294,12 @@ fn has_subresource(r: &Resource, subresource: &str) -> ApiResult<bool> {
     })
 }
 
-fn path_prefix(path: &str) -> String {
+fn first_three_path_segments(path: &str) -> String {
     let segments: Vec<&str> = path.split('/').take(4).collect();
     segments.join("/")
 }
 
-impl Target {
+impl ResourcePath {
     /// Returns the namespace from the request's URL, or an empty string if the URL has none.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or_default()

@@ -5,7 +5,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::rest::ApiCall;
+use super::rest::ParsedApiRequest;
 use crate::api::{
     ApiError, ApiResult, ApiServer,
     wire::{json, response::Reply},
@@ -13,7 +13,11 @@ use crate::api::{
 
 impl ApiServer {
     /// Handles a review request. Returns `None` if `path` is not a review endpoint.
-    pub(crate) fn handle_review(&self, call: &ApiCall, path: &str) -> ApiResult<Option<Reply>> {
+    pub(crate) fn handle_review(
+        &self,
+        call: &ParsedApiRequest,
+        path: &str,
+    ) -> ApiResult<Option<Reply>> {
         let (kind, status) = match path {
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => (
                 "SelfSubjectAccessReview",
@@ -33,7 +37,8 @@ impl ApiServer {
         if call.request.method() != Method::POST {
             return Err(ApiError::method_not_allowed());
         }
-        let mut review = json::parse(call.request.body(), call.media_type(), kind)?.value;
+        let mut review =
+            json::parse_json_or_yaml_body(call.request.body(), call.media_type(), kind)?.value;
         if !review.is_object() {
             review = json!({});
         }
@@ -73,7 +78,7 @@ mod tests {
             panic!("expected a complete reply, not a watch");
         };
         assert_eq!(reply.code, 201);
-        assert_eq!(reply.value()["status"]["allowed"], true);
+        assert_eq!(reply.json_body()["status"]["allowed"], true);
         assert_eq!(api.revision(), before);
     }
 }

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use super::{
-    rest::{ApiCall, HandlerResult, Target},
+    rest::{HandlerResult, ParsedApiRequest, ResourcePath},
     write::{
-        check_has_type_meta, check_kind_matches, match_apply_name_to_url, match_name_to_url,
-        patch_kind,
+        check_has_type_meta, check_kind_matches, fill_and_check_apply_name,
+        fill_and_check_name_from_url, patch_kind,
     },
 };
 use crate::{
@@ -26,14 +26,14 @@ use crate::{
         wire::{json, response::Reply},
     },
     object::Meta,
-    schema::{self, Manager, ScaleOwners, TypeSchema},
+    schema::{self, Manager, ScaleFieldOwnership, TypeSchema},
 };
 
 impl ApiServer {
     pub(crate) fn handle_scale(
         &mut self,
-        call: &ApiCall,
-        target: &Target,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
         verb: &str,
     ) -> HandlerResult {
         let r = &target.r;
@@ -46,31 +46,33 @@ impl ApiServer {
         // An invalid body is reported before a missing object.
         let given = match kind {
             Some(PatchKind::Apply) => {
-                json::parse(call.request.body(), call.media_type(), "Scale")?.value
+                json::parse_json_or_yaml_body(call.request.body(), call.media_type(), "Scale")?
+                    .value
             }
             Some(_) => json::parse_patch(call.request.body())?.value,
-            None if verb == "update" => {
-                match_name_to_url(target, self.read_body(call, r, &mut writer)?)?
-            }
+            None if verb == "update" => fill_and_check_name_from_url(
+                target,
+                self.parse_body_as_object(call, r, &mut writer)?,
+            )?,
             None => Value::Null,
         };
-        let live = self.stored(r, target.namespace(), target.name())?;
+        let live = self.get_in_storage_version(r, target.namespace(), target.name())?;
         let live = self.registry.to_served_version(r, live);
         let paths = self.scale_paths(r);
-        let scale = scale_from_object(&paths, &live);
+        let scale = build_scale_subresource(&paths, &live);
         if verb == "get" {
             return Ok(Reply::json(200, &scale).into());
         }
         let written = self.write_scale(call, target, (writer, kind), &live, given)?;
-        Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
+        Ok(Reply::json(200, &build_scale_subresource(&paths, &written)).into())
     }
 
     /// Applies a write to the `scale` subresource of the stored object `live`, and returns the updated object. `given`
     /// is the request body: a patch of type `kind`, or a complete `Scale` if `kind` is `None`.
     fn write_scale(
         &mut self,
-        call: &ApiCall,
-        target: &Target,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
         (mut writer, kind): (WriteContext, Option<PatchKind>),
         live: &Value,
         given: Value,
@@ -78,13 +80,13 @@ impl ApiServer {
         let r = &target.r;
         let paths = self.scale_paths(r);
         let path: Vec<&str> = paths.spec.split('.').collect();
-        let owners = ScaleOwners::from_object(live, &path);
-        let scale = scale_from_object(&paths, live);
+        let owners = ScaleFieldOwnership::from_object(live, &path);
+        let scale = build_scale_subresource(&paths, live);
         let owned = owners.copy_to_scale(scale.clone());
-        let tracked_as = patching::field_manager_for(&writer, &scale_resource(r), "scale");
+        let tracked_as = patching::field_manager_for(&writer, &to_scale_subresource(r), "scale");
         let shape = TypeSchema::builtin("autoscaling", "Scale");
         let written = if kind == Some(PatchKind::Apply) {
-            apply_scale(call, target, &owned, &given, &tracked_as, &shape)?
+            server_side_apply_to_scale(call, target, &owned, &given, &tracked_as, &shape)?
         } else {
             let desired = match kind {
                 Some(PatchKind::Json) => self.apply_patch(r, PatchKind::Json, &scale, &given)?,
@@ -123,42 +125,46 @@ impl ApiServer {
     }
 }
 
-fn body_has_type_meta(call: &ApiCall) -> bool {
+fn body_has_type_meta(call: &ParsedApiRequest) -> bool {
     let body: Value = serde_json::from_slice(call.request.body()).unwrap_or_default();
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
 
 /// Performs a server-side apply of `applied` to the `current` `Scale`. Returns the new `Scale` with `managedFields`.
-fn apply_scale(
-    call: &ApiCall,
-    target: &Target,
+fn server_side_apply_to_scale(
+    call: &ParsedApiRequest,
+    target: &ResourcePath,
     current: &Value,
     applied: &Value,
     manager: &Manager,
     shape: &TypeSchema,
 ) -> ApiResult<Value> {
     check_has_type_meta(applied)?;
-    let scale = scale_resource(&target.r);
+    let scale = to_scale_subresource(&target.r);
     check_kind_matches(&scale, applied)?;
     let writable = is_built_in(&target.r);
     if !writable && current["metadata"].get("managedFields").is_none() {
         let what = "create manager for existing fields: failed to convert live object";
-        return Err(conversion_error(what, &scale, ("", "")));
+        return Err(crd_scale_apply_error(what, &scale, ("", "")));
     }
-    let (placed, misplaced) = match_apply_name_to_url(target, applied.clone())?;
-    let force = call.query.is_enabled("force");
+    let (placed, misplaced) = fill_and_check_apply_name(target, applied.clone())?;
+    let force = call.query.is_flag_true("force");
     let written = patching::server_side_apply(Some(current), &placed, manager, force, shape)?;
     let same = misplaced.is_none() && written["spec"] == current["spec"];
     if !writable && !same {
         let named = (applied.namespace(), applied.name());
-        return Err(conversion_error("convert new object", &scale, named));
+        return Err(crd_scale_apply_error("convert new object", &scale, named));
     }
     misplaced.map_or(Ok(written), Err)
 }
 
 /// Builds the 500 error that kube-apiserver (up to 1.34) returns for a server-side apply to a custom resource's
 /// `scale`. Such an apply succeeds only if it leaves the replica count unchanged and that count has a field manager.
-fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str)) -> ApiError {
+fn crd_scale_apply_error(
+    what: &str,
+    scale: &Resource,
+    (namespace, name): (&str, &str),
+) -> ApiError {
     let version = scale.api_version();
     let message = format!(
         "failed to {what} ({namespace}/{name}; {version}, Kind=Scale) to proper version: request to convert CR to an invalid group/version: {version}"
@@ -167,7 +173,7 @@ fn conversion_error(what: &str, scale: &Resource, (namespace, name): (&str, &str
 }
 
 /// Returns a copy of `r` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
-fn scale_resource(r: &Resource) -> Resource {
+fn to_scale_subresource(r: &Resource) -> Resource {
     let (group, version) = ("autoscaling".into(), "v1".into());
     Resource { kind: "Scale".into(), group, version, ..r.clone() }
 }
@@ -183,12 +189,12 @@ fn validated_replicas(r: &Resource, name: &str, scale: &Value) -> ApiResult<i64>
     if replicas < 0 && is_built_in(r) {
         let cause =
             StatusCause::invalid("spec.replicas", replicas, "must be greater than or equal to 0");
-        return Err(ApiError::invalid(&scale_resource(r), name, &[cause]));
+        return Err(ApiError::invalid(&to_scale_subresource(r), name, &[cause]));
     }
     Ok(replicas)
 }
 
-fn scale_from_object(paths: &ScalePaths, object: &Value) -> Value {
+fn build_scale_subresource(paths: &ScalePaths, object: &Value) -> Value {
     let number =
         |path: &str| jsonpath::get_field(object, path).and_then(Value::as_i64).unwrap_or(0);
     let mut meta = Map::new();

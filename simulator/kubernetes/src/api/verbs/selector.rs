@@ -29,8 +29,8 @@ impl Selector {
         labels: Option<&str>,
         fields: Option<&str>,
     ) -> ApiResult<Self> {
-        let labels = labels.map_or(Ok(Vec::new()), parse_labels)?;
-        let fields = fields.map_or(Ok(Vec::new()), parse_fields)?;
+        let labels = labels.map_or(Ok(Vec::new()), parse_label_selector)?;
+        let fields = fields.map_or(Ok(Vec::new()), parse_field_selector)?;
         for FieldRequirement { path, .. } in &fields {
             let known = r.rules.selectable.contains(&path.as_str())
                 || matches!(path.as_str(), "metadata.name" | "metadata.namespace")
@@ -59,7 +59,7 @@ impl Selector {
     }
 }
 
-fn parse_labels(text: &str) -> ApiResult<Vec<Value>> {
+fn parse_label_selector(text: &str) -> ApiResult<Vec<Value>> {
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
@@ -149,7 +149,7 @@ fn requirement_parse_error(text: &str) -> ApiError {
     ))
 }
 
-fn parse_fields(text: &str) -> ApiResult<Vec<FieldRequirement>> {
+fn parse_field_selector(text: &str) -> ApiResult<Vec<FieldRequirement>> {
     let parse = |part: &str| {
         for (operator, equal) in [("!=", false), ("==", true), ("=", true)] {
             if let Some((path, value)) = part.split_once(operator) {

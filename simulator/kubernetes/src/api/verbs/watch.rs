@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{list::revision_too_large_error, selector::Selector};
 use crate::api::{
     ApiError, ApiServer, Resource,
-    storage::store::{Change, ChangeType},
+    storage::store::{ChangeType, HistoryEntry},
     wire::{
         render::Renderer,
         response::{ResponseFormat, encode_json},
@@ -25,7 +25,7 @@ const BOOKMARK_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
 const FINAL_BOOKMARK_LEAD_TIME: SignedDuration = SignedDuration::from_secs(2);
 
 /// How long a watch stays open after its CRD is changed or deleted.
-const CRD_TEARDOWN_DELAY: SignedDuration = SignedDuration::from_secs(1);
+const WATCH_END_DELAY_ON_CRD_CHANGE: SignedDuration = SignedDuration::from_secs(1);
 
 /// The server-side state of one open watch request.
 pub struct Watch {
@@ -36,7 +36,7 @@ pub struct Watch {
     pub(crate) selector: Selector,
     pub(crate) renderer: Renderer,
     pub(crate) bookmarks: bool,
-    pub(crate) start: WatchStart,
+    pub(crate) start: InitialEventsMode,
     pub(crate) cursor: u64,
     /// The last revision that the client is assumed to know: where the watch started or its initial events ended.
     /// Periodic bookmarks are skipped until the watch has moved past this revision.
@@ -47,7 +47,7 @@ pub struct Watch {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WatchStart {
+pub(crate) enum InitialEventsMode {
     /// The watch skips the existing objects and sends only the changes after its starting revision.
     Changes,
     /// The watch first sends an `ADDED` event for every existing object, then an `initial-events-end` bookmark.
@@ -75,14 +75,14 @@ impl Watch {
     }
 
     /// Returns the watch events since the previous call, and the time at which to poll again.
-    pub fn step(&mut self, api: &ApiServer, now: Timestamp) -> WatchOutput {
+    pub fn poll_events(&mut self, api: &ApiServer, now: Timestamp) -> WatchOutput {
         let mut lines = Vec::new();
         if !self.finished {
             self.push_initial_events(api, now, &mut lines);
             self.push_change_events(api, now, &mut lines);
             self.push_bookmark_if_due(now, &mut lines);
-            if self.custom && !api.registry.is_current(&self.resource) {
-                self.deadline = self.deadline.min(now + CRD_TEARDOWN_DELAY);
+            if self.custom && !api.registry.is_crd_unchanged(&self.resource) {
+                self.deadline = self.deadline.min(now + WATCH_END_DELAY_ON_CRD_CHANGE);
             }
         }
         self.finished |= now >= self.deadline;
@@ -92,16 +92,16 @@ impl Watch {
     }
 
     fn push_initial_events(&mut self, api: &ApiServer, now: Timestamp, lines: &mut Vec<Bytes>) {
-        match std::mem::replace(&mut self.start, WatchStart::Done) {
-            WatchStart::Done => return,
-            WatchStart::Changes => {
+        match std::mem::replace(&mut self.start, InitialEventsMode::Done) {
+            InitialEventsMode::Done => return,
+            InitialEventsMode::Changes => {
                 let since = api.store.oldest_watchable_revision(&self.resource.id);
                 if self.cursor < since {
-                    self.expire(since, lines);
+                    self.end_with_expired_error(since, lines);
                 }
                 return;
             }
-            WatchStart::State => {}
+            InitialEventsMode::State => {}
         }
         let current = api.store.revision();
         if self.cursor > current {
@@ -126,10 +126,10 @@ impl Watch {
             return;
         }
         let Some(changes) = api.store.changes_since(self.cursor) else {
-            return self.expire(api.store.compacted_revision(), lines);
+            return self.end_with_expired_error(api.store.compacted_revision(), lines);
         };
         for change in changes {
-            if self.is_in_scope(change) {
+            if self.matches_resource_and_namespace(change) {
                 lines.extend(self.encode_change(api, now, change));
             }
         }
@@ -137,18 +137,23 @@ impl Watch {
     }
 
     /// Ends the watch with `410 Expired`, because it needs changes older than `since`, the oldest available revision.
-    fn expire(&mut self, since: u64, lines: &mut Vec<Bytes>) {
+    fn end_with_expired_error(&mut self, since: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({since})", self.cursor);
         lines.push(encode_error_event(&ApiError::expired(why)));
         self.finished = true;
     }
 
-    fn is_in_scope(&self, change: &Change) -> bool {
+    fn matches_resource_and_namespace(&self, change: &HistoryEntry) -> bool {
         *change.resource == *self.resource.id
             && self.namespace.as_ref().is_none_or(|only| *only == change.namespace)
     }
 
-    fn encode_change(&self, api: &ApiServer, now: Timestamp, change: &Change) -> Option<Bytes> {
+    fn encode_change(
+        &self,
+        api: &ApiServer,
+        now: Timestamp,
+        change: &HistoryEntry,
+    ) -> Option<Bytes> {
         let matches = |object: &Arc<Value>| self.selector.matches(object);
         let before = change.previous.as_ref().is_some_and(matches);
         let after = change.verb != ChangeType::Deleted && matches(&change.object);

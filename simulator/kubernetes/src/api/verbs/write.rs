@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{ApiCall, ApiResponse, HandlerResult, Target};
+use super::rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause, metadata,
@@ -16,9 +16,9 @@ use crate::{
             update::{check_uid, requested_resource_version},
             write::{WriteContext, WriteOutcome, check_type_meta},
         },
-        types::{TypeTable, decode::decode},
+        types::{TypeTable, decode::normalize_as_go_type},
         wire::{
-            json::{self, type_name},
+            json::{self, go_json_type_name},
             protobuf,
             response::{Reply, ResponseFormat},
         },
@@ -33,20 +33,28 @@ const SUPPORTED_MEDIA_TYPES: &str =
     "application/json, application/yaml, application/vnd.kubernetes.protobuf";
 
 impl ApiServer {
-    pub(crate) fn handle_create(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_create(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         if target.r.namespaced && target.namespace.is_none() {
             return Err(ApiError::method_not_allowed());
         }
-        let (writer, object) = self.read_object(call, &target.r)?;
-        let object = match_name_to_url(target, object)?;
+        let (writer, object) = self.parse_object_and_write_options(call, &target.r)?;
+        let object = fill_and_check_name_from_url(target, object)?;
         let written = self.create_object(&writer, &target.r, object)?;
-        self.write_response(call, &target.r, 201, written)
+        self.response_for_write(call, &target.r, 201, written)
     }
 
-    pub(crate) fn handle_update(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
-        let (writer, object) = self.read_object(call, &target.r)?;
+    pub(crate) fn handle_update(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
+        let (writer, object) = self.parse_object_and_write_options(call, &target.r)?;
         let name = target.name();
-        let mut object = match_name_to_url(target, object)?;
+        let mut object = fill_and_check_name_from_url(target, object)?;
         let live = self.store.get(&target.r.id, target.namespace(), name);
         let exists = live.is_some();
         if let Some(live) = live {
@@ -56,7 +64,7 @@ impl ApiServer {
             check_uid(&target.r, &object, "")?;
             metadata::metadata_mut(&mut object).remove("resourceVersion");
             let written = self.create_object(&writer, &target.r, object)?;
-            return self.write_response(call, &target.r, 201, written);
+            return self.response_for_write(call, &target.r, 201, written);
         }
         if exists
             && !target.r.unconditional_update
@@ -70,16 +78,22 @@ impl ApiServer {
         }
 
         let written = self.update_object(&writer, &target.r, &target.subresource, object)?;
-        self.write_response(call, &target.r, 200, written)
+        self.response_for_write(call, &target.r, 200, written)
     }
 
-    pub(crate) fn handle_patch(&mut self, call: &ApiCall, target: &Target) -> HandlerResult {
+    pub(crate) fn handle_patch(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> HandlerResult {
         let kind = patch_kind(call, &target.r)?;
         let mut writer = call.write_context()?;
         let patch = match kind {
-            PatchKind::Apply => {
-                json::parse(call.request.body(), call.media_type(), &target.r.kind)?
-            }
+            PatchKind::Apply => json::parse_json_or_yaml_body(
+                call.request.body(),
+                call.media_type(),
+                &target.r.kind,
+            )?,
             _ => json::parse_patch(call.request.body())?,
         };
         writer.duplicates = patch.duplicates;
@@ -90,10 +104,10 @@ impl ApiServer {
         }
         let live = live.ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
         let patched = self.apply_patch(&target.r, kind, &live, &patch.value)?;
-        let patched = match_name_to_url(target, patched)?;
+        let patched = fill_and_check_name_from_url(target, patched)?;
         self.check_patched_object(&target.r, &patched)?;
         let written = self.update_object(&writer, &target.r, &target.subresource, patched)?;
-        self.write_response(call, &target.r, 200, written)
+        self.response_for_write(call, &target.r, 200, written)
     }
 
     /// Checks that a patched object still decodes as its kind, and reports a failure as an invalid patch.
@@ -101,7 +115,7 @@ impl ApiServer {
         let Some(of) = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind) else {
             return Ok(());
         };
-        match decode(&mut patched.clone(), of) {
+        match normalize_as_go_type(&mut patched.clone(), of) {
             Ok(_) => Ok(()),
             Err(error) => Err(ApiError::invalid_patch(&patched.to_string(), &error.to_string())),
         }
@@ -109,8 +123,8 @@ impl ApiServer {
 
     fn handle_apply(
         &mut self,
-        call: &ApiCall,
-        target: &Target,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
         writer: &mut WriteContext,
         live: Option<&Value>,
         applied: Value,
@@ -123,8 +137,8 @@ impl ApiServer {
         let given = (applied.namespace().to_owned(), applied.name().to_owned());
         check_kind_matches(r, &applied)?;
         let (mut applied, misplaced) = match live {
-            Some(_) => match_apply_name_to_url(target, applied)?,
-            None => (match_name_to_url(target, applied)?, None),
+            Some(_) => fill_and_check_apply_name(target, applied)?,
+            None => (fill_and_check_name_from_url(target, applied)?, None),
         };
         check_type_meta(r, &mut applied)?;
         if live.is_none() {
@@ -132,7 +146,7 @@ impl ApiServer {
             metadata::metadata_mut(&mut applied).remove("resourceVersion");
         }
         retain_writable_fields(r, &target.subresource, &mut applied);
-        let force = call.query.is_enabled("force");
+        let force = call.query.is_flag_true("force");
         let merged = self
             .apply_server_side(writer, r, &target.subresource, live, &applied, force)
             .map_err(|error| prefix_error_with_name(r, (&given.0, &given.1), error))?;
@@ -142,7 +156,7 @@ impl ApiServer {
         writer.tracked = true;
         if live.is_some() {
             let written = self.update_object(writer, r, &target.subresource, merged)?;
-            return self.write_response(call, r, 200, written);
+            return self.response_for_write(call, r, 200, written);
         }
         if !applied.uid().is_empty() {
             let why = format!(
@@ -152,17 +166,17 @@ impl ApiServer {
             return Err(ApiError::conflict(r, target.name(), why));
         }
         let written = self.create_object(writer, r, merged)?;
-        self.write_response(call, r, 201, written)
+        self.response_for_write(call, r, 201, written)
     }
 
     /// Parses the write options and the object of a request. A custom resource must have `kind` and `apiVersion`.
-    fn read_object<'c>(
+    fn parse_object_and_write_options<'c>(
         &self,
-        call: &'c ApiCall,
+        call: &'c ParsedApiRequest,
         r: &Resource,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
         let mut writer = call.write_context()?;
-        let object = self.read_body(call, r, &mut writer)?;
+        let object = self.parse_body_as_object(call, r, &mut writer)?;
         for (field, name) in [("kind", "Kind"), ("apiVersion", "apiVersion")] {
             let missing = object[field].as_str().is_none_or(str::is_empty);
             if missing && !is_built_in(r) {
@@ -177,11 +191,11 @@ impl ApiServer {
     /// Parses the body of a pod's `Binding` or `Eviction` request, and checks that it names the same pod as the URL.
     pub(super) fn read_subresource_body<'c>(
         &self,
-        call: &'c ApiCall,
-        target: &Target,
+        call: &'c ParsedApiRequest,
+        target: &ResourcePath,
         kind: &str,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
-        let (writer, action) = self.read_object(call, &target.r)?;
+        let (writer, action) = self.parse_object_and_write_options(call, &target.r)?;
         if action.name() != target.name() {
             let why = format!("name in URL does not match name in {kind} object");
             return Err(ApiError::bad_request(why));
@@ -190,14 +204,14 @@ impl ApiServer {
     }
 
     /// Parses the request body as a JSON object without checking its kind.
-    pub(crate) fn read_body(
+    pub(crate) fn parse_body_as_object(
         &self,
-        call: &ApiCall,
+        call: &ParsedApiRequest,
         r: &Resource,
         writer: &mut WriteContext,
     ) -> ApiResult<Value> {
-        if call.media_type() == protobuf::MEDIA_TYPE
-            && let Err(error) = protobuf::to_json(call.request.body())
+        if call.media_type() == protobuf::K8S_PROTOBUF_MEDIA_TYPE
+            && let Err(error) = protobuf::decode_protobuf_to_json(call.request.body())
             && !matches!(error, protobuf::ProtobufError::UnknownKind { .. })
         {
             return Err(json::unrecognized_body_error(call.request.body(), &r.kind, error));
@@ -205,10 +219,11 @@ impl ApiServer {
         if !matches!(call.media_type(), "application/json" | "application/yaml") {
             return Err(ApiError::unsupported_media_type(SUPPORTED_MEDIA_TYPES));
         }
-        let parsed = json::parse(call.request.body(), call.media_type(), &r.kind)?;
+        let parsed =
+            json::parse_json_or_yaml_body(call.request.body(), call.media_type(), &r.kind)?;
         writer.duplicates = parsed.duplicates;
         if !parsed.value.is_object() {
-            let found = type_name(&parsed.value);
+            let found = go_json_type_name(&parsed.value);
             let why = format!(
                 "couldn't get version/kind; json parse error: json: cannot unmarshal {found} into Go value of type {GO_TYPE_META_STRUCT}"
             );
@@ -217,9 +232,9 @@ impl ApiServer {
         Ok(parsed.value)
     }
 
-    pub(crate) fn write_response(
+    pub(crate) fn response_for_write(
         &self,
-        call: &ApiCall,
+        call: &ParsedApiRequest,
         r: &Resource,
         code: u16,
         written: WriteOutcome,
@@ -233,7 +248,7 @@ impl ApiServer {
 
     pub(crate) fn object_response(
         &self,
-        call: &ApiCall,
+        call: &ParsedApiRequest,
         r: &Resource,
         code: u16,
         object: &Arc<Value>,
@@ -248,7 +263,7 @@ impl ApiServer {
 }
 
 /// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
-pub(crate) fn patch_kind(call: &ApiCall, r: &Resource) -> ApiResult<PatchKind> {
+pub(crate) fn patch_kind(call: &ParsedApiRequest, r: &Resource) -> ApiResult<PatchKind> {
     let kind = PatchKind::from_media_type(r, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
         let cause = StatusCause::required("fieldManager", "is required for apply patch");
@@ -282,9 +297,12 @@ pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()>
 
 /// Checks that the object's name and namespace match the request path. A missing namespace is copied from the path; a
 /// missing name is an error.
-pub(crate) fn match_name_to_url(target: &Target, mut object: Value) -> ApiResult<Value> {
+pub(crate) fn fill_and_check_name_from_url(
+    target: &ResourcePath,
+    mut object: Value,
+) -> ApiResult<Value> {
     if !matches!(object["metadata"], Value::Null | Value::Object(_)) {
-        let found = type_name(&object["metadata"]);
+        let found = go_json_type_name(&object["metadata"]);
         let kind = &target.r.kind;
         return Err(ApiError::bad_request(format!(
             "{kind} in version {:?} cannot be handled as a {kind}: json: cannot unmarshal {found} into Go struct field {kind}.metadata of type v1.ObjectMeta",
@@ -318,14 +336,14 @@ pub(crate) fn match_name_to_url(target: &Target, mut object: Value) -> ApiResult
 
 /// Checks that the name and namespace in a server-side apply body match the URL, and fills them in if missing. Returns
 /// the body and any mismatch error. The caller reports that error only after any field manager conflicts.
-pub(crate) fn match_apply_name_to_url(
-    target: &Target,
+pub(crate) fn fill_and_check_apply_name(
+    target: &ResourcePath,
     mut applied: Value,
 ) -> ApiResult<(Value, Option<ApiError>)> {
     if matches!(applied["metadata"], Value::Null | Value::Object(_)) && applied.name().is_empty() {
         metadata::metadata_mut(&mut applied).insert("name".into(), target.name().into());
     }
-    match match_name_to_url(target, applied.clone()) {
+    match fill_and_check_name_from_url(target, applied.clone()) {
         Ok(placed) => Ok((placed, None)),
         Err(error) if applied["metadata"].is_object() => Ok((applied, Some(error))),
         Err(error) => Err(error),

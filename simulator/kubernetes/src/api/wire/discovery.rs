@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::{Value, json};
 
 use crate::api::{
-    ApiError, ApiResult, ApiServer, Resource, kinds::Subresource, names::version_priority,
+    ApiError, ApiResult, ApiServer, Resource, kinds::Subresource, names::api_version_sort_key,
 };
 
 type ResourcesByVersion = BTreeMap<(String, String), Vec<Arc<Resource>>>;
@@ -18,7 +18,7 @@ impl ApiServer {
     /// Returns the served resources of each group and version, sorted by plural name.
     pub(crate) fn resources_by_group_version(&self) -> ResourcesByVersion {
         let mut served = ResourcesByVersion::new();
-        for r in self.registry.all() {
+        for r in self.registry.all_served_resources() {
             let key = (r.group.to_string(), r.version.to_string());
             served.entry(key).or_default().push(Arc::clone(r));
         }
@@ -34,20 +34,21 @@ impl ApiServer {
             groups.entry(group).or_default().push(version);
         }
         for versions in groups.values_mut() {
-            versions.sort_by_key(|version| std::cmp::Reverse(version_priority(version)));
+            versions.sort_by_key(|version| std::cmp::Reverse(api_version_sort_key(version)));
         }
         groups.remove("");
         groups
     }
 
     pub(crate) fn api_group_list(&self) -> Value {
-        let groups: Vec<Value> = self.versions_by_group().iter().map(describe_group).collect();
+        let groups: Vec<Value> =
+            self.versions_by_group().iter().map(api_group_discovery_entry).collect();
         json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups})
     }
 
     pub(crate) fn api_group(&self, name: &str) -> Option<Value> {
         let groups = self.versions_by_group();
-        let mut group = describe_group(groups.get_key_value(name)?);
+        let mut group = api_group_discovery_entry(groups.get_key_value(name)?);
         group["kind"] = "APIGroup".into();
         group["apiVersion"] = "v1".into();
         Some(group)
@@ -57,8 +58,8 @@ impl ApiServer {
         let served = self.resources_by_group_version();
         let resources = served
             .get(&(group.to_owned(), version.to_owned()))
-            .ok_or_else(ApiError::page_not_found)?;
-        let listed: Vec<Value> = resources.iter().flat_map(describe_resource).collect();
+            .ok_or_else(ApiError::plain_text_not_found)?;
+        let listed: Vec<Value> = resources.iter().flat_map(api_resource_entries).collect();
         let group_version =
             if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
         Ok(json!({
@@ -93,7 +94,7 @@ impl ApiServer {
     }
 }
 
-fn describe_group((name, versions): (&String, &Vec<String>)) -> Value {
+fn api_group_discovery_entry((name, versions): (&String, &Vec<String>)) -> Value {
     let versions: Vec<Value> = versions
         .iter()
         .map(|version| json!({"groupVersion": format!("{name}/{version}"), "version": version}))
@@ -130,7 +131,7 @@ fn add_short_names_and_categories(r: &Resource, described: &mut Value) {
     }
 }
 
-fn describe_resource(r: &Arc<Resource>) -> Vec<Value> {
+fn api_resource_entries(r: &Arc<Resource>) -> Vec<Value> {
     let mut own = json!({
         "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced,
         "kind": r.kind, "verbs": supported_verbs(r),

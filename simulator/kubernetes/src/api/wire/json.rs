@@ -19,7 +19,11 @@ pub(crate) struct ParsedBody {
 }
 
 /// Parses `body` as JSON, or as YAML if `media_type` is YAML. Fails with a 400 that names the `expected` kind.
-pub(crate) fn parse(body: &[u8], media_type: &str, expected: &str) -> ApiResult<ParsedBody> {
+pub(crate) fn parse_json_or_yaml_body(
+    body: &[u8],
+    media_type: &str,
+    expected: &str,
+) -> ApiResult<ParsedBody> {
     // A JSON body is also valid YAML, but is parsed as JSON to get the same diagnostics.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();
     if media_type.ends_with("yaml") && !is_json() {
@@ -48,7 +52,7 @@ fn parse_error_message(error: &serde_json::Error) -> String {
 }
 
 /// Returns the name that Go's `cannot unmarshal` errors use for the type of `value`.
-pub(crate) fn type_name(value: &Value) -> &'static str {
+pub(crate) fn go_json_type_name(value: &Value) -> &'static str {
     match value {
         Value::Array(_) => "array",
         Value::String(_) => "string",
@@ -80,9 +84,11 @@ pub(crate) fn unrecognized_body_error(
 
 /// Parses options such as `DeleteOptions`. Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
 pub(crate) fn parse_options(body: &[u8], media_type: &str) -> ApiResult<Value> {
-    let parsed = parse(body, media_type, "").map_err(|bad_request| match parse_json(body) {
-        Err(error) => ApiError::new(500, "", parse_error_message(&error)),
-        Ok(_) => bad_request,
+    let parsed = parse_json_or_yaml_body(body, media_type, "").map_err(|bad_request| {
+        match parse_json(body) {
+            Err(error) => ApiError::new(500, "", parse_error_message(&error)),
+            Ok(_) => bad_request,
+        }
     });
     parsed.map(|parsed| parsed.value)
 }
@@ -98,7 +104,7 @@ struct DuplicateTrackingVisitor<'a> {
 }
 
 impl DuplicateTrackingVisitor<'_> {
-    fn child(&self, name: &str) -> Self {
+    fn for_child_path(&self, name: &str) -> Self {
         let path = match (self.path.is_empty(), name.starts_with('[')) {
             (true, _) => name.to_owned(),
             (false, true) => format!("{}{name}", self.path),
@@ -153,7 +159,9 @@ impl<'de> Visitor<'de> for DuplicateTrackingVisitor<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value, A::Error> {
         let mut items = Vec::new();
-        while let Some(item) = seq.next_element_seed(self.child(&format!("[{}]", items.len())))? {
+        while let Some(item) =
+            seq.next_element_seed(self.for_child_path(&format!("[{}]", items.len())))?
+        {
             items.push(item);
         }
         Ok(items.into())
@@ -162,7 +170,7 @@ impl<'de> Visitor<'de> for DuplicateTrackingVisitor<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
         let mut fields = Map::new();
         while let Some(name) = map.next_key::<String>()? {
-            let node = self.child(&name);
+            let node = self.for_child_path(&name);
             if self.path.len() > 10_000 {
                 return Err(A::Error::custom("exceeded max depth"));
             }
@@ -184,8 +192,12 @@ mod tests {
 
     #[test]
     fn duplicate_fields_are_recorded_and_the_last_value_wins() {
-        let parsed =
-            parse(br#"{"a":{"b":1,"b":2},"l":[{"c":1,"c":3}]}"#, "application/json", "X").unwrap();
+        let parsed = parse_json_or_yaml_body(
+            br#"{"a":{"b":1,"b":2},"l":[{"c":1,"c":3}]}"#,
+            "application/json",
+            "X",
+        )
+        .unwrap();
         assert_eq!(parsed.value, json!({"a": {"b": 2}, "l": [{"c": 3}]}));
         assert_eq!(parsed.duplicates, ["a.b", "l[0].c"]);
     }
@@ -193,20 +205,23 @@ mod tests {
     #[test]
     fn broken_bodies_are_bad_requests() {
         for body in ["", "{", "{\"a\":1}x", "\u{1}"] {
-            let error = parse(body.as_bytes(), "application/json", "X").err().unwrap();
+            let error =
+                parse_json_or_yaml_body(body.as_bytes(), "application/json", "X").err().unwrap();
             assert_eq!(error.code, 400, "{body:?}");
         }
     }
 
     #[test]
     fn a_yaml_number_with_a_leading_zero_is_octal() {
-        let parsed = parse(b"[0400, 0, 0.5, '0400']", "application/yaml", "X").unwrap();
+        let parsed =
+            parse_json_or_yaml_body(b"[0400, 0, 0.5, '0400']", "application/yaml", "X").unwrap();
         assert_eq!(parsed.value, json!([256, 0, 0.5, "0400"]));
     }
 
     #[test]
     fn yaml_is_parsed_for_a_yaml_media_type() {
-        let parsed = parse(b"a:\n- b: 1\n", "application/apply-patch+yaml", "X").unwrap();
+        let parsed =
+            parse_json_or_yaml_body(b"a:\n- b: 1\n", "application/apply-patch+yaml", "X").unwrap();
         assert_eq!(parsed.value, json!({"a": [{"b": 1}]}));
     }
 }

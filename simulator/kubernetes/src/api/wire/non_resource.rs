@@ -6,7 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::response::{Reply, encode_json};
-use crate::api::{ApiError, ApiResult, ApiServer, verbs::rest::ApiCall};
+use crate::api::{ApiError, ApiResult, ApiServer, verbs::rest::ParsedApiRequest};
 
 const AGGREGATED_DISCOVERY_MEDIA_TYPE: &str =
     "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
@@ -15,7 +15,7 @@ impl ApiServer {
     /// Handles a non-resource URL. Returns `None` if `path` refers to a resource.
     pub(crate) fn handle_non_resource_url(
         &self,
-        call: &ApiCall,
+        call: &ParsedApiRequest,
         path: &str,
     ) -> ApiResult<Option<Reply>> {
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
@@ -38,7 +38,7 @@ impl ApiServer {
             ),
             ["apis"] => Reply::json(200, &self.api_group_list()),
             ["apis", group] => {
-                Reply::json(200, &self.api_group(group).ok_or_else(ApiError::page_not_found)?)
+                Reply::json(200, &self.api_group(group).ok_or_else(ApiError::plain_text_not_found)?)
             }
             ["api", version] => Reply::json(200, &self.api_resource_list("", version)?),
             ["apis", group, version] => Reply::json(200, &self.api_resource_list(group, version)?),
@@ -47,7 +47,7 @@ impl ApiServer {
             ["openapi", "v3", "api", version] => self.openapi_document("", version)?,
             ["openapi", "v3", "apis", group, version] => self.openapi_document(group, version)?,
             ["api" | "apis", ..] => return Ok(None),
-            _ => return Err(ApiError::page_not_found()),
+            _ => return Err(ApiError::plain_text_not_found()),
         };
         if call.request.method() != Method::GET && call.request.method() != Method::HEAD {
             return Err(ApiError::method_not_allowed());

@@ -32,9 +32,10 @@ impl ApiServer {
         let served = self.resources_by_group_version();
         let resources = served
             .get(&(group.to_owned(), version.to_owned()))
-            .ok_or_else(ApiError::page_not_found)?;
+            .ok_or_else(ApiError::plain_text_not_found)?;
         let schemas = self.collect_schemas(resources);
-        let paths: Map<String, Value> = resources.iter().flat_map(describe_paths).collect();
+        let paths: Map<String, Value> =
+            resources.iter().flat_map(openapi_paths_for_resource).collect();
         let document = json!({
             "openapi": "3.0.0", "info": {"title": "Kubernetes", "version": "v1.34.4"},
             "paths": paths, "components": {"schemas": schemas},
@@ -51,12 +52,15 @@ impl ApiServer {
         for r in resources {
             match self.registry.custom_version(r) {
                 Some(version) => {
-                    schemas.insert(custom_schema_name(r), custom_schema(r, version));
-                    include_schema("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta", &mut schemas);
+                    schemas.insert(crd_openapi_schema_name(r), crd_openapi_schema(r, version));
+                    add_schema_and_references(
+                        "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta",
+                        &mut schemas,
+                    );
                 }
                 None => {
                     let name = recorded_schemas().kinds.get(&(r.api_version(), r.kind.to_string()));
-                    name.into_iter().for_each(|name| include_schema(name, &mut schemas));
+                    name.into_iter().for_each(|name| add_schema_and_references(name, &mut schemas));
                 }
             }
         }
@@ -65,7 +69,10 @@ impl ApiServer {
 
     fn schema_hash(&self, group: &str, version: &str) -> u64 {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        let custom = self.registry.all().filter(|r| r.group == group && r.version == version);
+        let custom = self
+            .registry
+            .all_served_resources()
+            .filter(|r| r.group == group && r.version == version);
         for version in custom.filter_map(|r| self.registry.custom_version(r)) {
             for byte in version.openapi.to_string().bytes() {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -76,29 +83,29 @@ impl ApiServer {
 }
 
 /// Adds the named schema and every schema that it references.
-fn include_schema(name: &str, schemas: &mut Map<String, Value>) {
+fn add_schema_and_references(name: &str, schemas: &mut Map<String, Value>) {
     let schema = recorded_schemas().definitions.get(name);
     if let Some(schema) = schema.filter(|_| !schemas.contains_key(name)) {
         schemas.insert(name.to_owned(), schema.clone());
-        include_references(schema, schemas);
+        add_referenced_schemas(schema, schemas);
     }
 }
 
-fn include_references(schema: &Value, schemas: &mut Map<String, Value>) {
+fn add_referenced_schemas(schema: &Value, schemas: &mut Map<String, Value>) {
     if let Some(name) = ref_name(schema) {
-        include_schema(name, schemas);
+        add_schema_and_references(name, schemas);
     }
     let fields = schema.as_object().into_iter().flatten().map(|(_, value)| value);
     let items = schema.as_array().into_iter().flatten();
-    fields.chain(items).for_each(|below| include_references(below, schemas));
+    fields.chain(items).for_each(|below| add_referenced_schemas(below, schemas));
 }
 
-fn custom_schema_name(r: &Resource) -> String {
+fn crd_openapi_schema_name(r: &Resource) -> String {
     let reversed: Vec<&str> = r.group.split('.').rev().collect();
     format!("{}.{}.{}", reversed.join("."), r.version, r.kind)
 }
 
-fn custom_schema(r: &Resource, version: &CustomVersion) -> Value {
+fn crd_openapi_schema(r: &Resource, version: &CustomVersion) -> Value {
     let mut schema = version.openapi.clone();
     crate::api::metadata::ensure_object(&mut schema["properties"])
         .extend(recorded_schemas().object.clone());
@@ -110,7 +117,7 @@ fn group_version_kind(r: &Resource) -> Value {
     json!({"group": r.group, "version": r.version, "kind": r.kind})
 }
 
-fn describe_paths(r: &Arc<Resource>) -> Vec<(String, Value)> {
+fn openapi_paths_for_resource(r: &Arc<Resource>) -> Vec<(String, Value)> {
     let scope = if r.namespaced { "/namespaces/{namespace}" } else { "" };
     let collection = format!("{}{scope}/{}", r.api_path(), r.plural);
     let operation = |action: &str, parameters: &[&str]| {

@@ -16,10 +16,10 @@ use serde_json::{Map, Value};
 
 use crate::api::kinds::encode_base64;
 
-pub(crate) const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
+pub(crate) const K8S_PROTOBUF_MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 
 /// The prefix of every Kubernetes protobuf body.
-const MAGIC: &[u8] = b"k8s\0";
+const K8S_PROTOBUF_PREFIX: &[u8] = b"k8s\0";
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum ProtobufError {
@@ -37,8 +37,8 @@ pub(crate) enum ProtobufError {
     UnknownKind { kind: String, version: String },
 }
 
-pub(crate) fn to_json(body: &[u8]) -> Result<Value, ProtobufError> {
-    let rest = body.strip_prefix(MAGIC).ok_or(ProtobufError::NoPrefix)?;
+pub(crate) fn decode_protobuf_to_json(body: &[u8]) -> Result<Value, ProtobufError> {
+    let rest = body.strip_prefix(K8S_PROTOBUF_PREFIX).ok_or(ProtobufError::NoPrefix)?;
     if rest.is_empty() {
         return Err(ProtobufError::Empty);
     }
@@ -69,20 +69,20 @@ pub(crate) fn to_json(body: &[u8]) -> Result<Value, ProtobufError> {
 
 /// Decodes a protobuf request body from a Go client into JSON. Returns `None` if it is not Kubernetes protobuf.
 #[must_use]
-pub fn json_of_protobuf(body: &[u8]) -> Option<Value> {
-    to_json(body).ok()
+pub fn protobuf_to_json(body: &[u8]) -> Option<Value> {
+    decode_protobuf_to_json(body).ok()
 }
 
 #[derive(Debug)]
 struct FieldDefinition {
     name: &'static str,
-    shape: FieldShape,
+    shape: FieldCardinality,
     of: FieldType,
     keeps_zero: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FieldShape {
+enum FieldCardinality {
     One,
     List,
     Map,
@@ -107,23 +107,24 @@ enum FieldType {
 
 type MessageDefinition = BTreeMap<u64, FieldDefinition>;
 
-static MESSAGES: LazyLock<BTreeMap<&'static str, MessageDefinition>> = LazyLock::new(|| {
-    let parse = |line: &'static str| {
-        let mut parts = line.split(' ');
-        let name = parts.next()?;
-        Some((name, parts.filter_map(parse_field_definition).collect::<MessageDefinition>()))
-    };
-    include_str!("protobuf/messages.txt").lines().filter_map(parse).collect()
-});
+static PROTOBUF_MESSAGE_DEFINITIONS: LazyLock<BTreeMap<&'static str, MessageDefinition>> =
+    LazyLock::new(|| {
+        let parse = |line: &'static str| {
+            let mut parts = line.split(' ');
+            let name = parts.next()?;
+            Some((name, parts.filter_map(parse_field_definition).collect::<MessageDefinition>()))
+        };
+        include_str!("protobuf/messages.txt").lines().filter_map(parse).collect()
+    });
 
 fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> {
     let mut parts = text.splitn(3, ':');
     let (number, name, kind) = (parts.next()?, parts.next()?, parts.next()?);
     let (shape, kind) = match kind.as_bytes().first()? {
-        b'*' => (FieldShape::List, &kind[1..]),
-        b'%' => (FieldShape::Map, &kind[1..]),
-        b'^' => (FieldShape::Inline, &kind[1..]),
-        _ => (FieldShape::One, kind),
+        b'*' => (FieldCardinality::List, &kind[1..]),
+        b'%' => (FieldCardinality::Map, &kind[1..]),
+        b'^' => (FieldCardinality::Inline, &kind[1..]),
+        _ => (FieldCardinality::One, kind),
     };
     let of = match kind.as_bytes().first()? {
         b's' => FieldType::Text,
@@ -153,7 +154,7 @@ fn message_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinit
     } else {
         format!("{group}.{number}.{kind}")
     };
-    MESSAGES.get(name.as_str())
+    PROTOBUF_MESSAGE_DEFINITIONS.get(name.as_str())
 }
 
 fn decode_message(
@@ -167,26 +168,26 @@ fn decode_message(
         };
         let name = field.name.to_owned();
         match field.shape {
-            FieldShape::One => {
+            FieldCardinality::One => {
                 let value = decode_value(field, raw)?;
-                if field.keeps_zero || !is_zero(&value) {
+                if field.keeps_zero || !is_go_zero_value(&value) {
                     object.insert(name, value);
                 }
             }
-            FieldShape::List => {
+            FieldCardinality::List => {
                 let list = object.entry(name).or_insert_with(|| Value::Array(Vec::new()));
                 if let Value::Array(list) = list {
                     list.push(decode_value(field, raw)?);
                 }
             }
-            FieldShape::Map => {
+            FieldCardinality::Map => {
                 let (key, value) = decode_map_entry(field, raw)?;
                 let map = object.entry(name).or_insert_with(|| Value::Object(Map::new()));
                 if let Value::Object(map) = map {
                     map.insert(key, value);
                 }
             }
-            FieldShape::Inline => {
+            FieldCardinality::Inline => {
                 if let Value::Object(inner) = decode_value(field, raw)? {
                     object.extend(inner);
                 }
@@ -197,20 +198,23 @@ fn decode_message(
 }
 
 /// Whether the protobuf `message` keeps a zero value in its field `name`. True for Go pointers and unknown fields.
-pub(crate) fn keeps_zero(message: &str, name: &str) -> bool {
-    let field = MESSAGES.get(message).and_then(|message| find_field(message, name));
+pub(crate) fn field_keeps_zero_value(message: &str, name: &str) -> bool {
+    let field =
+        PROTOBUF_MESSAGE_DEFINITIONS.get(message).and_then(|message| find_field(message, name));
     field.is_none_or(|field| field.keeps_zero)
 }
 
 fn find_field(message: &'static MessageDefinition, name: &str) -> Option<&'static FieldDefinition> {
     message.values().find_map(|field| match (field.shape, field.of) {
-        (FieldShape::Inline, FieldType::Message(inner)) => find_field(MESSAGES.get(inner)?, name),
+        (FieldCardinality::Inline, FieldType::Message(inner)) => {
+            find_field(PROTOBUF_MESSAGE_DEFINITIONS.get(inner)?, name)
+        }
         _ => (field.name == name).then_some(field),
     })
 }
 
 /// Whether `value` is a Go zero value: null, `false`, 0 or an empty string. Objects and lists never are.
-pub(crate) fn is_zero(value: &Value) -> bool {
+pub(crate) fn is_go_zero_value(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => true,
         Value::Number(number) => number.as_f64() == Some(0.0),
@@ -258,7 +262,7 @@ fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, Protob
             .into_iter()
             .map(decode_string)
             .collect(),
-        FieldType::Message(name) => match MESSAGES.get(name) {
+        FieldType::Message(name) => match PROTOBUF_MESSAGE_DEFINITIONS.get(name) {
             Some(message) => Value::Object(decode_message(message, raw.expect_bytes(field)?)?),
             None => Value::Null,
         },
@@ -394,7 +398,7 @@ mod tests {
 
     fn protobuf_body(version: &str, kind: &str, object: &[u8]) -> Vec<u8> {
         let meta = [bytes_field(1, version.as_bytes()), bytes_field(2, kind.as_bytes())].concat();
-        [MAGIC, &bytes_field(1, &meta), &bytes_field(2, object)].concat()
+        [K8S_PROTOBUF_PREFIX, &bytes_field(1, &meta), &bytes_field(2, object)].concat()
     }
 
     #[test]
@@ -407,13 +411,17 @@ mod tests {
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"name": "settings"}, "data": {"k": "v"},
         });
-        assert_eq!(to_json(&protobuf_body("v1", "ConfigMap", &object)), Ok(expected));
+        assert_eq!(
+            decode_protobuf_to_json(&protobuf_body("v1", "ConfigMap", &object)),
+            Ok(expected)
+        );
     }
 
     #[test]
     fn numbers_that_are_pointers_keep_their_zero() {
         let options =
-            to_json(&protobuf_body("policy/v1", "DeleteOptions", &[8, 0])).expect("readable");
+            decode_protobuf_to_json(&protobuf_body("policy/v1", "DeleteOptions", &[8, 0]))
+                .expect("readable");
         assert_eq!(options["gracePeriodSeconds"], 0);
     }
 
@@ -423,17 +431,17 @@ mod tests {
         let source = bytes_field(1, &reference);
         let volume = [bytes_field(1, b"files"), bytes_field(2, &bytes_field(19, &source))].concat();
         let pod = protobuf_body("v1", "Pod", &bytes_field(2, &bytes_field(1, &volume)));
-        let pod = to_json(&pod).expect("readable");
+        let pod = decode_protobuf_to_json(&pod).expect("readable");
         let expected = json!([{"name": "files", "configMap": {"name": "settings"}}]);
         assert_eq!(pod["spec"]["volumes"], expected);
     }
 
     #[test]
     fn malformed_bodies_give_distinct_errors() {
-        assert_eq!(to_json(b"{}"), Err(ProtobufError::NoPrefix));
+        assert_eq!(decode_protobuf_to_json(b"{}"), Err(ProtobufError::NoPrefix));
         let cut = protobuf_body("v1", "ConfigMap", &[10, 200]);
-        assert_eq!(to_json(&cut), Err(ProtobufError::TooShort));
-        let unknown = to_json(&protobuf_body("example.com/v1", "Toy", &[]));
+        assert_eq!(decode_protobuf_to_json(&cut), Err(ProtobufError::TooShort));
+        let unknown = decode_protobuf_to_json(&protobuf_body("example.com/v1", "Toy", &[]));
         assert!(matches!(unknown, Err(ProtobufError::UnknownKind { .. })));
     }
 }

@@ -40,7 +40,7 @@ impl Query {
 
     /// Whether the boolean parameter `name` is present with any value other than `false`, `False` or `0`. An empty
     /// value, as in `?watch`, counts as true.
-    pub(crate) fn is_enabled(&self, name: &str) -> bool {
+    pub(crate) fn is_flag_true(&self, name: &str) -> bool {
         let found = self.0.iter().find(|(known, _)| known == name);
         found.is_some_and(|(_, value)| !matches!(value.as_str(), "false" | "0" | "False"))
     }
@@ -120,10 +120,10 @@ mod tests {
         let query =
             Query::parse(Some("labelSelector=a%3Db%2Cc+in+%28d%29&watch&limit=5&continue="));
         assert_eq!(query.get("labelSelector"), Some("a=b,c in (d)"));
-        assert!(query.is_enabled("watch"));
+        assert!(query.is_flag_true("watch"));
         assert_eq!(query.get_integer("limit").unwrap(), Some(5));
         assert_eq!(query.get("continue"), None);
-        assert!(!Query::parse(Some("watch=false")).is_enabled("watch"));
+        assert!(!Query::parse(Some("watch=false")).is_flag_true("watch"));
         assert!(Query::parse(Some("limit=x")).get_integer("limit").is_err());
     }
 }

@@ -37,14 +37,14 @@ impl Reply {
 
     /// Parses the body as JSON. Returns `null` if it is not JSON.
     #[must_use]
-    pub fn value(&self) -> Value {
+    pub fn json_body(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
 }
 
 impl From<ApiError> for Reply {
     fn from(error: ApiError) -> Self {
-        if error.is_page_not_found() {
+        if error.is_plain_text_not_found() {
             return Self::text(404, "404 page not found\n");
         }
         let retry_after = error.details().and_then(|it| it["retryAfterSeconds"].as_u64());

@@ -45,7 +45,7 @@ pub async fn serve(
     let server = HttpServer { api, clock, trace };
     let connections = accept_connections(&server, &mut *listener);
     let controllers = async {
-        server.run_controllers().await;
+        server.run_crd_controllers().await;
         std::future::pending().await
     };
     tokio::select! {
@@ -97,7 +97,7 @@ impl HttpServer {
         let response = match Limited::new(body, MAX_BODY_BYTES).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(head, body.to_bytes());
-                self.wait_until_ready(&request).await;
+                self.wait_while_request_is_delayed(&request).await;
                 let response = self.api.lock().handle(self.clock.now(), &request);
                 self.trace_request(&request, response.code());
                 response
@@ -113,12 +113,12 @@ impl HttpServer {
         })
     }
 
-    async fn wait_until_ready(&self, request: &Request) {
+    async fn wait_while_request_is_delayed(&self, request: &Request) {
         let arrived = self.clock.now();
         loop {
             let (until, mut changed) = {
                 let mut api = self.api.lock();
-                let until = api.waits(arrived, self.clock.now(), request);
+                let until = api.delayed_until(arrived, self.clock.now(), request);
                 (until, api.subscribe_revisions())
             };
             let Some(until) = until else { return };
@@ -131,8 +131,8 @@ impl HttpServer {
     }
 
     /// Runs the API server's CRD controllers whenever they have work due, for as long as this future is polled.
-    async fn run_controllers(&self) {
-        let mut due = self.api.lock().due();
+    async fn run_crd_controllers(&self) {
+        let mut due = self.api.lock().subscribe_crd_due_time();
         loop {
             let next = *due.borrow_and_update();
             let Some(next) = next else {
@@ -145,7 +145,7 @@ impl HttpServer {
                 biased;
                 _ = due.changed() => {}
                 () = tokio::time::sleep_until(self.clock.instant_of(next)) => {
-                    self.api.lock().step(self.clock.now());
+                    self.api.lock().reconcile_due_crds(self.clock.now());
                 }
             }
         }
@@ -179,7 +179,7 @@ impl HttpServer {
                     }
                 }
                 changed.mark_unchanged();
-                let step = watch.step(&server.api.lock(), server.clock.now());
+                let step = watch.poll_events(&server.api.lock(), server.clock.now());
                 wake = step.next;
                 finished = step.next.is_none();
                 if !step.lines.is_empty() {

@@ -65,18 +65,18 @@ impl TablePrinter {
             Self::BuiltIn(kind) => (kind.cells)(now, object),
             Self::Custom(columns) if columns.is_empty() => (Kind::DEFAULTS.cells)(now, object),
             Self::Custom(columns) => {
-                let own = columns.iter().map(|column| custom_cell(now, column, object));
+                let own = columns.iter().map(|column| printer_column_cell(now, column, object));
                 std::iter::once(object.name().into()).chain(own).collect()
             }
         }
     }
 }
 
-fn custom_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -> Value {
+fn printer_column_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -> Value {
     let found = column.path.find(object);
     match (column.kind.as_str(), found.as_slice()) {
         (_, []) => Value::Null,
-        ("date", [Value::String(time), ..]) => age::format_since(now, time).into(),
+        ("date", [Value::String(time), ..]) => age::format_age_since(now, time).into(),
         ("integer", [Value::Number(number), ..]) => {
             number.as_i64().map_or_else(|| Value::Number(number.clone()), Value::from)
         }
@@ -85,11 +85,14 @@ fn custom_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -> Value 
     }
 }
 
-pub(crate) fn text_or<'a>(value: &'a Value, absent: &'a str) -> &'a str {
+pub(crate) fn non_empty_str_or<'a>(value: &'a Value, absent: &'a str) -> &'a str {
     value.as_str().filter(|text| !text.is_empty()).unwrap_or(absent)
 }
 
-pub(crate) fn join_or<'a>(texts: impl Iterator<Item = &'a str>, absent: &str) -> String {
+pub(crate) fn join_with_commas_or<'a>(
+    texts: impl Iterator<Item = &'a str>,
+    absent: &str,
+) -> String {
     let joined = texts.collect::<Vec<_>>().join(",");
     if joined.is_empty() { absent.to_owned() } else { joined }
 }

@@ -8,16 +8,16 @@ use super::{
 };
 use crate::{
     api::resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
-    control_plane::{ClusterTopology, Options, VolumeTopology},
+    control_plane::{ClusterTopology, ControlPlaneOptions, VolumeTopology},
     controllers::object::Meta,
 };
 
 /// Returns a cluster with a ready pod on `node-1` that uses a volume of the given topology.
 fn cluster_with_volume(volumes: VolumeTopology, control_plane: bool) -> World {
-    let mut world = World::with(Options {
+    let mut world = World::with(ControlPlaneOptions {
         seed: 7,
         places: ClusterTopology { volumes, control_plane },
-        ..Options::default()
+        ..ControlPlaneOptions::default()
     });
     world.create(&PERSISTENT_VOLUME_CLAIMS, claim("data"));
     world.create(&PODS, user("solo", "data"));

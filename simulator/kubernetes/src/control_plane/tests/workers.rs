@@ -6,14 +6,14 @@ use serde_json::json;
 use super::world::{World, pod};
 use crate::{
     api::resource::PODS,
-    control_plane::{Options, WorkerOptions},
+    control_plane::{ControlPlaneOptions, WorkerOptions},
     controllers::{object::Meta, timings::Timings},
 };
 
 #[test]
 fn only_a_pod_with_a_toleration_runs_on_tainted_nodes_and_their_replacements() {
     let workers = WorkerOptions { tainted: true, ..WorkerOptions::default() };
-    let mut world = World::with(Options { workers, ..Options::default() });
+    let mut world = World::with(ControlPlaneOptions { workers, ..ControlPlaneOptions::default() });
     world.run_seconds(1);
     world.plane.replace_node(&mut world.api, world.now, "node-1");
     let mut tolerant = pod("tolerant");
@@ -28,7 +28,7 @@ fn only_a_pod_with_a_toleration_runs_on_tainted_nodes_and_their_replacements() {
 fn a_kubelet_writes_times_by_the_clock_of_its_node() {
     let workers =
         WorkerOptions { clock_skew: SignedDuration::from_mins(2), ..WorkerOptions::default() };
-    let mut world = World::with(Options { workers, ..Options::default() });
+    let mut world = World::with(ControlPlaneOptions { workers, ..ControlPlaneOptions::default() });
     for (node, offset) in [("node-1", 120), ("node-2", -120), ("node-3", 0)] {
         let mut pinned = pod(node);
         pinned["spec"]["nodeName"] = node.into();
@@ -45,7 +45,8 @@ fn a_kubelet_writes_times_by_the_clock_of_its_node() {
 fn a_pod_starts_later_in_a_slow_cluster() {
     let start = |factor| {
         let timings = Timings::default().slowed_by(factor);
-        let mut world = World::with(Options { timings, ..Options::default() });
+        let mut world =
+            World::with(ControlPlaneOptions { timings, ..ControlPlaneOptions::default() });
         world.create(&PODS, pod("solo"));
         world.until("the container runs", |world| world.runtime.runs("solo"))
     };

@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-pub(crate) use self::table::ServiceTable;
+pub(crate) use self::table::DelayedServiceTable;
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, controller_reference},
+    object::{Meta, ObjectKey, controller_reference},
     queue::{Controller, Requeue},
     selector,
 };
@@ -39,14 +39,17 @@ impl Controller for EndpointsController {
         "endpoint-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         if change.is_for_resource(&SERVICES) || change.is_for_resource(&ENDPOINTS) {
-            return vec![Key::from_object(object)];
+            return vec![ObjectKey::from_object(object)];
         }
         if change.is_for_resource(&ENDPOINT_SLICES) {
             let service = object.label(SERVICE_NAME_LABEL);
-            return service.map(|name| Key::new(object.namespace(), name)).into_iter().collect();
+            return service
+                .map(|name| ObjectKey::new(object.namespace(), name))
+                .into_iter()
+                .collect();
         }
         if !change.is_for_resource(&PODS) || !affects_endpoints(change) {
             return Vec::new();
@@ -54,10 +57,10 @@ impl Controller for EndpointsController {
         let states = [Some(object), change.previous.as_ref()];
         let mut services = api.list(&SERVICES, Some(object.namespace()));
         services.retain(|it| states.iter().flatten().any(|pod| service_selects_pod(it, pod)));
-        services.iter().map(|service| Key::from_object(service)).collect()
+        services.iter().map(|service| ObjectKey::from_object(service)).collect()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some(service) = cluster.get(&SERVICES, &key.namespace, &key.name) else {
             return delete_endpoints(cluster, key);
         };
@@ -95,7 +98,7 @@ fn affects_endpoints(change: &ObjectChange) -> bool {
     seen(previous) != seen(&change.object)
 }
 
-fn delete_endpoints(cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+fn delete_endpoints(cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
     let (label, manager) = ENDPOINTS_MANAGED_BY_LABEL;
     let endpoints = cluster.get(&ENDPOINTS, &key.namespace, &key.name);
     if let Some(endpoints) = endpoints.filter(|it| it.label(label) == Some(manager)) {

@@ -7,33 +7,33 @@ use serde_json::Value;
 
 use crate::{
     api::{ObjectChange, resource::SERVICES},
-    object::Key,
+    object::ObjectKey,
 };
 
 /// Parsed Services (`S`) and EndpointSlices (`E`), with a queue of delayed changes that take effect in order.
 #[derive(Debug)]
-pub(crate) struct ServiceTable<S, E> {
-    pub(crate) services: BTreeMap<Key, S>,
-    pub(crate) slices: BTreeMap<Key, E>,
-    pending: VecDeque<(Timestamp, Key, EntryUpdate<S, E>)>,
+pub(crate) struct DelayedServiceTable<S, E> {
+    pub(crate) services: BTreeMap<ObjectKey, S>,
+    pub(crate) slices: BTreeMap<ObjectKey, E>,
+    pending: VecDeque<(Timestamp, ObjectKey, ServiceOrSliceUpdate<S, E>)>,
 }
 
 /// A queued change to one Service or EndpointSlice: its new value, or `None` if it is to be removed.
 #[derive(Debug)]
-enum EntryUpdate<S, E> {
+enum ServiceOrSliceUpdate<S, E> {
     Service(Option<S>),
     Slice(Option<E>),
 }
 
-impl<S, E> Default for ServiceTable<S, E> {
+impl<S, E> Default for DelayedServiceTable<S, E> {
     fn default() -> Self {
         Self { services: BTreeMap::new(), slices: BTreeMap::new(), pending: VecDeque::new() }
     }
 }
 
-impl<S, E> ServiceTable<S, E> {
+impl<S, E> DelayedServiceTable<S, E> {
     /// Queues a change to a Service or EndpointSlice, which takes effect no earlier than `at`.
-    pub(crate) fn queue(
+    pub(crate) fn enqueue_change(
         &mut self,
         change: &ObjectChange,
         at: Timestamp,
@@ -42,21 +42,23 @@ impl<S, E> ServiceTable<S, E> {
     ) {
         let object = (!change.deleted).then_some(&*change.object);
         let update = if change.is_for_resource(&SERVICES) {
-            EntryUpdate::Service(object.and_then(parse_service))
+            ServiceOrSliceUpdate::Service(object.and_then(parse_service))
         } else {
-            EntryUpdate::Slice(object.and_then(parse_slice))
+            ServiceOrSliceUpdate::Slice(object.and_then(parse_slice))
         };
-        self.pending.push_back((at, Key::from_object(&change.object), update));
+        self.pending.push_back((at, ObjectKey::from_object(&change.object), update));
     }
 
     pub(crate) fn apply_due_updates(&mut self, now: Timestamp) {
         let due = self.pending.iter().take_while(|(at, ..)| *at <= now).count();
         for (_, key, update) in self.pending.drain(..due) {
             match update {
-                EntryUpdate::Service(Some(service)) => drop(self.services.insert(key, service)),
-                EntryUpdate::Service(None) => drop(self.services.remove(&key)),
-                EntryUpdate::Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
-                EntryUpdate::Slice(None) => drop(self.slices.remove(&key)),
+                ServiceOrSliceUpdate::Service(Some(service)) => {
+                    drop(self.services.insert(key, service))
+                }
+                ServiceOrSliceUpdate::Service(None) => drop(self.services.remove(&key)),
+                ServiceOrSliceUpdate::Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
+                ServiceOrSliceUpdate::Slice(None) => drop(self.slices.remove(&key)),
             }
         }
     }

@@ -10,7 +10,7 @@ use crate::controllers::{
     selector::{matches_all, matches_expression, selects},
 };
 
-pub(super) struct PlacedPod {
+pub(super) struct PodWithNode {
     pub(super) pod: Arc<Value>,
     pub(super) node: Arc<Value>,
 }
@@ -26,10 +26,10 @@ pub(super) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
 
 /// Whether the node matches all requirements of at least one of the selector's `nodeSelectorTerms`.
 pub(super) fn matches_any_term(selector: &Value, node: &Value) -> bool {
-    selector.items("/nodeSelectorTerms").iter().any(|term| matches_term(term, node))
+    selector.items("/nodeSelectorTerms").iter().any(|term| node_matches_term(term, node))
 }
 
-fn matches_term(term: &Value, node: &Value) -> bool {
+fn node_matches_term(term: &Value, node: &Value) -> bool {
     let fields = serde_json::json!({"metadata.name": node.name()});
     let labels = &node["metadata"]["labels"];
     let (by_label, by_field) = (term.items("/matchExpressions"), term.items("/matchFields"));
@@ -42,10 +42,10 @@ fn matches_term(term: &Value, node: &Value) -> bool {
 /// placed pod declares them. Each term is paired with the placed pod's node, whose topology domain is off limits.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
-    placed: &'a [PlacedPod],
+    placed: &'a [PodWithNode],
 ) -> Vec<(&'a Value, &'a Value)> {
     let own = required_terms(pod, "podAntiAffinity");
-    let by = |near: &'a PlacedPod| {
+    let by = |near: &'a PodWithNode| {
         let theirs = required_terms(&near.pod, "podAntiAffinity").iter();
         own.iter()
             .filter(|term| term_selects_pod(term, pod, &near.pod))
@@ -60,7 +60,7 @@ pub(super) fn satisfies_anti_affinity(node: &Value, conflicts: &[(&Value, &Value
     !conflicts.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }
 
-pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PlacedPod]) -> bool {
+pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[PodWithNode]) -> bool {
     required_terms(pod, "podAffinity").iter().all(|term| {
         let mut selected =
             placed.iter().filter(|near| term_selects_pod(term, pod, &near.pod)).peekable();
@@ -70,14 +70,14 @@ pub(super) fn satisfies_pod_affinity(pod: &Value, node: &Value, placed: &[Placed
     })
 }
 
-pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PlacedPod]) -> i64 {
+pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PodWithNode]) -> i64 {
     let affinity = &pod["spec"]["affinity"];
     let preferred = |kind: &str| {
         affinity[kind].items("/preferredDuringSchedulingIgnoredDuringExecution").iter()
     };
     let weight = |term: &Value| term["weight"].as_i64().unwrap_or(0);
     let by_node: i64 = preferred("nodeAffinity")
-        .filter(|term| matches_term(&term["preference"], node))
+        .filter(|term| node_matches_term(&term["preference"], node))
         .map(weight)
         .sum();
     let near = |kind: &str| -> i64 {

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use serde_json::Value;
 
-use super::{SELECTED_NODE_ANNOTATION, affinity, affinity::PlacedPod, tolerations};
+use super::{SELECTED_NODE_ANNOTATION, affinity, affinity::PodWithNode, tolerations};
 use crate::{
     api::{
         quantity,
@@ -52,21 +52,21 @@ impl fmt::Display for FilterFailure {
 /// The pods that already have a node, indexed for scheduling one pending pod. The index is built once per attempt, not
 /// once per candidate node, because there may be thousands of pods and dozens of nodes.
 pub(super) struct ScheduledPods<'a> {
-    pub(super) placed: &'a [PlacedPod],
-    by_node: BTreeMap<&'a str, Vec<&'a PlacedPod>>,
+    pub(super) placed: &'a [PodWithNode],
+    by_node: BTreeMap<&'a str, Vec<&'a PodWithNode>>,
     conflicts: Vec<(&'a Value, &'a Value)>,
 }
 
 impl<'a> ScheduledPods<'a> {
-    pub(super) fn new(pod: &'a Value, placed: &'a [PlacedPod]) -> Self {
-        let mut by_node: BTreeMap<&str, Vec<&PlacedPod>> = BTreeMap::new();
+    pub(super) fn new(pod: &'a Value, placed: &'a [PodWithNode]) -> Self {
+        let mut by_node: BTreeMap<&str, Vec<&PodWithNode>> = BTreeMap::new();
         for near in placed {
             by_node.entry(near.node.name()).or_default().push(near);
         }
         Self { placed, by_node, conflicts: affinity::anti_affinity_conflicts(pod, placed) }
     }
 
-    pub(super) fn on_node(&self, node: &Value) -> &[&'a PlacedPod] {
+    pub(super) fn on_node(&self, node: &Value) -> &[&'a PodWithNode] {
         self.by_node.get(node.name()).map_or(&[], Vec::as_slice)
     }
 }
@@ -96,7 +96,7 @@ pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<P
             !claim.text("/spec/volumeName").is_empty() && claim.text("/status/phase") == "Bound";
         if is_bound {
             bound.push(claim);
-        } else if waits_for_consumer(cluster, &claim) {
+        } else if is_wait_for_first_consumer(cluster, &claim) {
             unbound.push(claim);
         } else {
             return Err("pod has unbound immediate PersistentVolumeClaims".to_owned());
@@ -105,7 +105,7 @@ pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<P
     Ok(PodClaims { unbound, bound })
 }
 
-fn waits_for_consumer(cluster: &ControllerClient, claim: &Value) -> bool {
+fn is_wait_for_first_consumer(cluster: &ControllerClient, claim: &Value) -> bool {
     let class = claim["spec"]["storageClassName"].as_str().unwrap_or("standard");
     cluster
         .get(&STORAGE_CLASSES, "", class)
@@ -123,12 +123,13 @@ pub(super) fn run_filters(
     let unschedulable = serde_json::json!({
         "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule",
     });
-    if node["spec"]["unschedulable"] == true && !tolerations::allows_scheduling(pod, &unschedulable)
+    if node["spec"]["unschedulable"] == true
+        && !tolerations::taint_allows_scheduling(pod, &unschedulable)
     {
         return Some(FilterFailure::Unschedulable);
     }
     let mut taints = node.items("/spec/taints").iter();
-    if taints.any(|taint| !tolerations::allows_scheduling(pod, taint)) {
+    if taints.any(|taint| !tolerations::taint_allows_scheduling(pod, taint)) {
         return Some(FilterFailure::Taint);
     }
     if !affinity::matches_node_affinity(pod, node) {
@@ -169,21 +170,21 @@ fn can_provision_volumes(node: &Value, claims: &PodClaims) -> bool {
     })
 }
 
-fn check_resources(pod: &Value, node: &Value, here: &[&PlacedPod]) -> Option<FilterFailure> {
+fn check_resources(pod: &Value, node: &Value, here: &[&PodWithNode]) -> Option<FilterFailure> {
     let allocatable = &node["status"]["allocatable"];
     let max_pods = allocatable.text("/pods").parse().unwrap_or(110);
     if here.len() >= max_pods {
         return Some(FilterFailure::TooManyPods);
     }
     ["cpu", "memory"].into_iter().find_map(|what| {
-        let requested = total_request(pod, what);
-        let used: i128 = here.iter().map(|near| total_request(&near.pod, what)).sum();
+        let requested = total_resource_request(pod, what);
+        let used: i128 = here.iter().map(|near| total_resource_request(&near.pod, what)).sum();
         let capacity = quantity::parse_nanos(allocatable[what].as_str()?)?;
         (requested > 0 && used + requested > capacity).then_some(FilterFailure::Insufficient(what))
     })
 }
 
-fn total_request(pod: &Value, what: &str) -> i128 {
+fn total_resource_request(pod: &Value, what: &str) -> i128 {
     let amount = |container: &Value| {
         let resources = &container["resources"];
         let amounts = [&resources["requests"][what], &resources["limits"][what]];

@@ -13,12 +13,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use self::{
-    affinity::PlacedPod,
+    affinity::PodWithNode,
     fit::{FilterFailure, ScheduledPods},
 };
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Key, Meta, with_conditions},
+    object::{Meta, ObjectKey, with_conditions},
     pods,
     queue::{Controller, Requeue},
 };
@@ -43,7 +43,7 @@ impl Controller for Scheduler {
         "default-scheduler"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         if change.is_for_resource(&PODS) {
             let waits = pods::node_name(object).is_none() && !change.deleted;
@@ -53,7 +53,11 @@ impl Controller for Scheduler {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
                 });
-                return if is_status_only { Vec::new() } else { vec![Key::from_object(object)] };
+                return if is_status_only {
+                    Vec::new()
+                } else {
+                    vec![ObjectKey::from_object(object)]
+                };
             }
             self.backoffs.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);
@@ -66,7 +70,7 @@ impl Controller for Scheduler {
         Vec::new()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some(pod) = cluster.get(&PODS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
@@ -84,7 +88,7 @@ impl Controller for Scheduler {
             }
         }
         match choose_node(cluster, &pod) {
-            Ok(choice) => bind_or_provision(cluster, &pod, &choice),
+            Ok(choice) => bind_pod_or_select_pvc_node(cluster, &pod, &choice),
             Err(failure) => {
                 let backoff =
                     self.backoffs.entry(pod.uid().to_owned()).or_insert((cluster.now(), 0));
@@ -97,10 +101,10 @@ impl Controller for Scheduler {
 }
 
 /// Returns the keys of unfinished pods that have no node.
-fn unscheduled_pods(api: &ApiServer) -> Vec<Key> {
+fn unscheduled_pods(api: &ApiServer) -> Vec<ObjectKey> {
     let all = api.list(&PODS, None);
     let waits = |pod: &&Arc<Value>| pods::node_name(pod).is_none() && !pods::is_finished(pod);
-    all.iter().filter(waits).map(|pod| Key::from_object(pod)).collect()
+    all.iter().filter(waits).map(|pod| ObjectKey::from_object(pod)).collect()
 }
 
 struct NodeChoice {
@@ -131,7 +135,8 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
         }
         let here = near.on_node(node);
         let owner = pod.controller_uid();
-        let is_sibling = |near: &&&PlacedPod| owner.is_some() && near.pod.controller_uid() == owner;
+        let is_sibling =
+            |near: &&&PodWithNode| owner.is_some() && near.pod.controller_uid() == owner;
         let siblings = here.iter().filter(is_sibling);
         let penalty = -affinity::affinity_score(pod, node, &placed);
         let rank = (penalty, siblings.count(), here.len(), node.name());
@@ -149,22 +154,26 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
 }
 
 /// Returns the unfinished pods, other than `except`, that are bound to a node or waiting for volumes on one.
-fn placed_pods(cluster: &ControllerClient, nodes: &[Arc<Value>], except: &Value) -> Vec<PlacedPod> {
+fn placed_pods(
+    cluster: &ControllerClient,
+    nodes: &[Arc<Value>],
+    except: &Value,
+) -> Vec<PodWithNode> {
     let by_name: BTreeMap<&str, &Arc<Value>> =
         nodes.iter().map(|node| (node.name(), node)).collect();
     let all = cluster.list(&PODS, None);
     all.into_iter()
         .filter(|pod| !pods::is_finished(pod) && pod.uid() != except.uid())
         .filter_map(|pod| {
-            let awaited = || provisioning_node(cluster, &pod);
+            let awaited = || node_selected_for_pvcs(cluster, &pod);
             let node = pods::node_name(&pod).map(str::to_owned).or_else(awaited)?;
             let node = Arc::clone(by_name.get(node.as_str())?);
-            Some(PlacedPod { pod, node })
+            Some(PodWithNode { pod, node })
         })
         .collect()
 }
 
-fn provisioning_node(cluster: &ControllerClient, pod: &Value) -> Option<String> {
+fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<String> {
     pods::claim_names(pod).find_map(|name| {
         let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name)?;
         let unbound = claim.text("/spec/volumeName").is_empty();
@@ -173,7 +182,7 @@ fn provisioning_node(cluster: &ControllerClient, pod: &Value) -> Option<String> 
 }
 
 /// Binds the pod, or first annotates its unbound PVCs so that volumes are provisioned on the chosen node.
-fn bind_or_provision(
+fn bind_pod_or_select_pvc_node(
     cluster: &mut ControllerClient,
     pod: &Value,
     choice: &NodeChoice,

@@ -14,7 +14,7 @@ const DEFAULT_TOLERATION_SECONDS: i64 = 300;
 
 /// The length of time for which a pod tolerates a `NoExecute` taint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tolerated {
+pub enum TolerationPeriod {
     /// The pod is evicted immediately.
     Never,
     /// The pod is evicted this many seconds after the taint was added.
@@ -25,24 +25,26 @@ pub enum Tolerated {
 
 /// Returns how long the pod tolerates a taint with effect `NoExecute`.
 #[must_use]
-pub fn tolerated_for(pod: &Value, taint: &Value) -> Tolerated {
+pub fn no_execute_toleration(pod: &Value, taint: &Value) -> TolerationPeriod {
     let tolerations = pod.items("/spec/tolerations").iter();
     let matching: Vec<&Value> = tolerations.filter(|it| tolerates(it, taint)).collect();
     if matching.is_empty() {
         let node_failed =
             taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
         return if node_failed {
-            Tolerated::Seconds(DEFAULT_TOLERATION_SECONDS)
+            TolerationPeriod::Seconds(DEFAULT_TOLERATION_SECONDS)
         } else {
-            Tolerated::Never
+            TolerationPeriod::Never
         };
     }
     let seconds = matching.iter().filter_map(|toleration| toleration["tolerationSeconds"].as_i64());
-    seconds.min().map_or(Tolerated::Forever, |seconds| Tolerated::Seconds(seconds.max(0)))
+    seconds
+        .min()
+        .map_or(TolerationPeriod::Forever, |seconds| TolerationPeriod::Seconds(seconds.max(0)))
 }
 
 #[must_use]
-pub fn allows_scheduling(pod: &Value, taint: &Value) -> bool {
+pub fn taint_allows_scheduling(pod: &Value, taint: &Value) -> bool {
     taint["effect"] == "PreferNoSchedule"
         || pod.items("/spec/tolerations").iter().any(|toleration| tolerates(toleration, taint))
 }
@@ -73,16 +75,16 @@ mod tests {
     #[test]
     fn unreachable_node_is_tolerated_for_300_seconds_by_default() {
         let taint = json!({"key": NODE_FAILURE_TAINTS[0], "effect": "NoExecute"});
-        assert_eq!(tolerated_for(&pod(json!([])), &taint), Tolerated::Seconds(300));
+        assert_eq!(no_execute_toleration(&pod(json!([])), &taint), TolerationPeriod::Seconds(300));
         let short =
             json!([{"key": NODE_FAILURE_TAINTS[0], "operator": "Exists", "tolerationSeconds": 5}]);
-        assert_eq!(tolerated_for(&pod(short), &taint), Tolerated::Seconds(5));
+        assert_eq!(no_execute_toleration(&pod(short), &taint), TolerationPeriod::Seconds(5));
         assert_eq!(
-            tolerated_for(&pod(json!([{"operator": "Exists"}])), &taint),
-            Tolerated::Forever
+            no_execute_toleration(&pod(json!([{"operator": "Exists"}])), &taint),
+            TolerationPeriod::Forever
         );
         let other = json!({"key": "gpu", "effect": "NoExecute"});
-        assert_eq!(tolerated_for(&pod(json!([])), &other), Tolerated::Never);
+        assert_eq!(no_execute_toleration(&pod(json!([])), &other), TolerationPeriod::Never);
     }
 
     #[test]
@@ -95,9 +97,9 @@ mod tests {
             (json!({"key": "disk", "operator": "Exists", "effect": "NoExecute"}), false),
             (json!({"operator": "Exists"}), true),
         ] {
-            assert_eq!(allows_scheduling(&pod(json!([toleration])), &taint), fits);
+            assert_eq!(taint_allows_scheduling(&pod(json!([toleration])), &taint), fits);
         }
         let soft = json!({"key": "disk", "effect": "PreferNoSchedule"});
-        assert!(allows_scheduling(&pod(json!([])), &soft));
+        assert!(taint_allows_scheduling(&pod(json!([])), &soft));
     }
 }

@@ -8,13 +8,13 @@ use serde_json::Value;
 use crate::controllers::object::{Meta, Owner, controller_reference};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RetentionPolicy {
+pub(super) struct PvcRetentionPolicy {
     pub(super) delete_with_set: bool,
     /// Whether a PVC is deleted when a scale-down removes its pod.
     pub(super) delete_when_scaled: bool,
 }
 
-impl RetentionPolicy {
+impl PvcRetentionPolicy {
     pub(super) fn from_set(set: &Value) -> Self {
         let policy = &set["spec"]["persistentVolumeClaimRetentionPolicy"];
         Self {
@@ -35,14 +35,14 @@ pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &s
 
 /// Returns the owner references that the StatefulSet's retention policy requires on the PVC, or `None` for no change.
 /// `in_range` is false if a scale-down removes the pod. `pod_uid` is empty if the pod does not exist yet.
-pub(super) fn corrected_owners(
+pub(super) fn updated_pvc_owner_references(
     claim: &Value,
     set: &Value,
     pod_name: &str,
     pod_uid: &str,
     in_range: bool,
 ) -> Option<Vec<Value>> {
-    let retention = RetentionPolicy::from_set(set);
+    let retention = PvcRetentionPolicy::from_set(set);
     if has_stale_owner(claim, STATEFUL_SET_KIND, set.name(), set.uid())
         || is_owned_by_earlier_pod(claim, pod_name, pod_uid)
     {
@@ -52,9 +52,14 @@ pub(super) fn corrected_owners(
     let owned_by = |uid: &str| !uid.is_empty() && owners.iter().any(|owner| owner.uid == uid);
     let (by_set, by_pod) = (owned_by(set.uid()), owned_by(pod_uid));
     let has_other_controller = !retention.always_retains()
-        && owners.iter().any(|owner| owner.controller && !is_set_or_pod(owner, set, pod_name));
-    let (want_set, want_pod) =
-        if has_other_controller { (false, false) } else { desired_owners(retention, in_range) };
+        && owners
+            .iter()
+            .any(|owner| owner.controller && !is_owner_this_set_or_pod(owner, set, pod_name));
+    let (want_set, want_pod) = if has_other_controller {
+        (false, false)
+    } else {
+        should_set_and_pod_own_pvc(retention, in_range)
+    };
     let weak = owners
         .iter()
         .any(|owner| [set.uid(), pod_uid].contains(&owner.uid.as_str()) && !owner.controller);
@@ -65,7 +70,7 @@ pub(super) fn corrected_owners(
         .items("/metadata/ownerReferences")
         .iter()
         .zip(&owners)
-        .filter(|(_, owner)| !is_set_or_pod(owner, set, pod_name))
+        .filter(|(_, owner)| !is_owner_this_set_or_pod(owner, set, pod_name))
         .map(|(reference, _)| reference.clone())
         .collect();
     if want_set {
@@ -81,22 +86,23 @@ pub(super) fn corrected_owners(
 const STATEFUL_SET_KIND: (&str, &str) = ("apps/v1", "StatefulSet");
 const POD_KIND: (&str, &str) = ("v1", "Pod");
 
-fn desired_owners(retention: RetentionPolicy, in_range: bool) -> (bool, bool) {
+fn should_set_and_pod_own_pvc(retention: PvcRetentionPolicy, in_range: bool) -> (bool, bool) {
     let by_pod = retention.delete_when_scaled && !in_range;
     let by_set = retention.delete_with_set && !by_pod;
     (by_set, by_pod)
 }
 
-fn is_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool {
-    refers_to(owner, STATEFUL_SET_KIND, set.name()) || refers_to(owner, POD_KIND, pod_name)
+fn is_owner_this_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool {
+    owner_refers_to(owner, STATEFUL_SET_KIND, set.name())
+        || owner_refers_to(owner, POD_KIND, pod_name)
 }
 
-fn refers_to(owner: &Owner, kind: (&str, &str), name: &str) -> bool {
+fn owner_refers_to(owner: &Owner, kind: (&str, &str), name: &str) -> bool {
     owner.api_version == kind.0 && owner.kind == kind.1 && owner.name == name
 }
 
 fn has_stale_owner(claim: &Value, kind: (&str, &str), name: &str, uid: &str) -> bool {
-    let owner = claim.owners().into_iter().find(|owner| refers_to(owner, kind, name));
+    let owner = claim.owners().into_iter().find(|owner| owner_refers_to(owner, kind, name));
     owner.is_some_and(|owner| owner.uid != uid)
 }
 
@@ -120,7 +126,7 @@ mod tests {
     }
 
     fn corrected_owner_uids(set: &Value, claim: &Value, in_range: bool) -> Option<Vec<String>> {
-        let owners = corrected_owners(claim, set, "demo-1", "pod-uid", in_range)?;
+        let owners = updated_pvc_owner_references(claim, set, "demo-1", "pod-uid", in_range)?;
         Some(owners.iter().map(|owner| owner.text("/uid").to_owned()).collect())
     }
 
@@ -145,7 +151,8 @@ mod tests {
     #[test]
     fn claim_ownership_returns_to_set_after_scale_up() {
         let set = set("Delete", "Delete");
-        let owners = corrected_owners(&claim(json!([])), &set, "demo-1", "pod-uid", false);
+        let owners =
+            updated_pvc_owner_references(&claim(json!([])), &set, "demo-1", "pod-uid", false);
         let scaled = claim(owners.unwrap().into());
         assert_eq!(corrected_owner_uids(&set, &scaled, false), None);
         assert_eq!(corrected_owner_uids(&set, &scaled, true), Some(vec!["set-uid".to_owned()]));

@@ -95,7 +95,7 @@ fn set_identity_labels(pod: &mut Value, name: &str, ordinal: i64) {
     labels.insert(POD_INDEX_LABEL.into(), ordinal.to_string().into());
 }
 
-fn claim_volumes(set: &Value, ordinal: i64) -> Vec<Value> {
+fn pvc_volumes_for_ordinal(set: &Value, ordinal: i64) -> Vec<Value> {
     set.items("/spec/volumeClaimTemplates")
         .iter()
         .map(|template| {
@@ -106,7 +106,7 @@ fn claim_volumes(set: &Value, ordinal: i64) -> Vec<Value> {
 }
 
 fn set_claim_volumes(set: &Value, pod: &mut Value, ordinal: i64) {
-    let mut volumes = claim_volumes(set, ordinal);
+    let mut volumes = pvc_volumes_for_ordinal(set, ordinal);
     let taken: Vec<Value> = volumes.iter().map(|volume| volume["name"].clone()).collect();
     let existing = pod.items("/spec/volumes").iter();
     volumes.extend(existing.filter(|volume| !taken.contains(&volume["name"])).cloned());
@@ -119,7 +119,7 @@ fn set_claim_volumes(set: &Value, pod: &mut Value, ordinal: i64) {
 }
 
 fn claim_volumes_match(set: &Value, pod: &Value, ordinal: i64) -> bool {
-    claim_volumes(set, ordinal).iter().all(|expected| {
+    pvc_volumes_for_ordinal(set, ordinal).iter().all(|expected| {
         pod.items("/spec/volumes").iter().any(|volume| {
             volume["name"] == expected["name"]
                 && volume["persistentVolumeClaim"]["claimName"]

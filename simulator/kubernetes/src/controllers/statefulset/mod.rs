@@ -13,15 +13,16 @@ use std::{collections::BTreeSet, sync::Arc};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use self::plan::{StatefulSetPods, StatefulSetSpec, Step};
+use self::plan::{StatefulSetAction, StatefulSetPods, StatefulSetSpec};
 use super::client::{ApiResult, ControllerClient};
+pub use crate::compat::controllers_statefulset::*;
 use crate::{
     api::{
         ApiError, ApiServer, ObjectChange,
         resource::{PERSISTENT_VOLUME_CLAIMS, PODS, STATEFUL_SETS},
     },
     controllers::{
-        object::{Key, Meta},
+        object::{Meta, ObjectKey},
         pods::is_available,
         queue::{Controller, Requeue},
         selector,
@@ -30,26 +31,26 @@ use crate::{
 
 /// The controller that reconciles the pods of every StatefulSet with its spec.
 #[derive(Debug, Default)]
-pub struct StatefulSets;
+pub struct StatefulSetController;
 
-impl Controller for StatefulSets {
+impl Controller for StatefulSetController {
     fn name(&self) -> &'static str {
         "statefulset-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         if change.is_for_resource(&STATEFUL_SETS) {
-            return vec![Key::from_object(&change.object)];
+            return vec![ObjectKey::from_object(&change.object)];
         }
         if !change.is_for_resource(&PODS) {
             return Vec::new();
         }
-        let mut keys: Vec<Key> = [Some(&change.object), change.previous.as_ref()]
+        let mut keys: Vec<ObjectKey> = [Some(&change.object), change.previous.as_ref()]
             .into_iter()
             .flatten()
             .filter_map(|pod| Some((pod, pod.controller()?)))
             .filter(|(_, owner)| owner.kind == "StatefulSet")
-            .map(|(pod, owner)| Key::new(pod.namespace(), &owner.name))
+            .map(|(pod, owner)| ObjectKey::new(pod.namespace(), &owner.name))
             .collect();
         if keys.is_empty() && !change.deleted {
             keys = sets_selecting_pod(api, &change.object);
@@ -59,7 +60,7 @@ impl Controller for StatefulSets {
         keys
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let Some(set) = cluster.get(&STATEFUL_SETS, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
@@ -69,11 +70,11 @@ impl Controller for StatefulSets {
 }
 
 /// Returns the StatefulSets whose selector matches an orphaned pod.
-fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<Key> {
+fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<ObjectKey> {
     api.list(&STATEFUL_SETS, Some(pod.namespace()))
         .iter()
         .filter(|set| selector::selects(&set["spec"]["selector"], &pod["metadata"]["labels"]))
-        .map(|set| Key::from_object(set))
+        .map(|set| ObjectKey::from_object(set))
         .collect()
 }
 
@@ -93,7 +94,7 @@ fn adopt_and_release_pods(
         match owner {
             Some(_) if selected => own.push(pod),
             Some(_) if !set.is_terminating() => {
-                cluster.release(&PODS, &pod, set.uid())?;
+                cluster.remove_owner_reference(&PODS, &pod, set.uid())?;
             }
             None if selected && !set.is_terminating() && !pod.is_terminating() => {
                 own.push(cluster.adopt(&PODS, &pod, set)?);
@@ -104,7 +105,7 @@ fn adopt_and_release_pods(
     Ok(own)
 }
 
-struct SyncContext<'a> {
+struct StatefulSetSyncContext<'a> {
     set: &'a Value,
     spec: StatefulSetSpec,
     revisions: revisions::RevisionHistory,
@@ -116,24 +117,30 @@ fn sync_stateful_set(
     set: &Value,
     pods: &[Arc<Value>],
 ) -> ApiResult<Requeue> {
-    let revisions = revisions::resolve(cluster, set)?;
+    let revisions = revisions::sync_revision_history(cluster, set)?;
     let spec = StatefulSetSpec::from_set(set);
-    let sorted = StatefulSetPods::classify(set.name(), &spec, pods);
-    let state = SyncContext { set, spec, revisions, pods: sorted };
-    let stale = stale_claim_ordinals(cluster, &state);
+    let sorted = StatefulSetPods::partition_by_ordinal_range(set.name(), &spec, pods);
+    let state = StatefulSetSyncContext { set, spec, revisions, pods: sorted };
+    let stale = ordinals_with_stale_pvc(cluster, &state);
     let update = state.revisions.update.name();
-    let steps = plan::plan(&state.spec, &state.pods, update, &stale, cluster.now());
+    let steps =
+        plan::plan_stateful_set_actions(&state.spec, &state.pods, update, &stale, cluster.now());
 
     let outcome = steps.iter().try_for_each(|step| execute_step(cluster, &state, step));
-    let replaced = outcome.is_ok() && steps.iter().any(|step| matches!(step, Step::Replace(_)));
+    let replaced =
+        outcome.is_ok() && steps.iter().any(|step| matches!(step, StatefulSetAction::Replace(_)));
     update_status(cluster, &state, replaced)?;
     let used: BTreeSet<&str> = pods.iter().map(|pod| identity::pod_revision(pod)).collect();
     outcome.and(revisions::truncate_history(cluster, set, &state.revisions, &used))?;
-    Ok(min_ready_requeue(&state.spec, pods, cluster.now()))
+    Ok(requeue_for_min_ready_seconds(&state.spec, pods, cluster.now()))
 }
 
 /// Requeues the StatefulSet after `minReadySeconds`, if set, while the available pods do not match `replicas`.
-fn min_ready_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp) -> Requeue {
+fn requeue_for_min_ready_seconds(
+    spec: &StatefulSetSpec,
+    pods: &[Arc<Value>],
+    now: Timestamp,
+) -> Requeue {
     let available = pods.iter().filter(|pod| is_available(pod, spec.min_ready, now)).count();
     if spec.min_ready > 0 && i64::try_from(available) != Ok(spec.replicas) {
         Requeue::At(now + SignedDuration::from_secs(spec.min_ready))
@@ -142,9 +149,12 @@ fn min_ready_requeue(spec: &StatefulSetSpec, pods: &[Arc<Value>], now: Timestamp
     }
 }
 
-fn stale_claim_ordinals(cluster: &ControllerClient, state: &SyncContext) -> BTreeSet<i64> {
-    let SyncContext { set, spec, pods, .. } = state;
-    if !claims::RetentionPolicy::from_set(set).delete_when_scaled {
+fn ordinals_with_stale_pvc(
+    cluster: &ControllerClient,
+    state: &StatefulSetSyncContext,
+) -> BTreeSet<i64> {
+    let StatefulSetSyncContext { set, spec, pods, .. } = state;
+    if !claims::PvcRetentionPolicy::from_set(set).delete_when_scaled {
         return BTreeSet::new();
     }
     spec.ordinals()
@@ -166,22 +176,28 @@ fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec
         .collect()
 }
 
-fn execute_step(cluster: &mut ControllerClient, state: &SyncContext, step: &Step) -> ApiResult {
-    let SyncContext { set, pods, .. } = state;
+fn execute_step(
+    cluster: &mut ControllerClient,
+    state: &StatefulSetSyncContext,
+    step: &StatefulSetAction,
+) -> ApiResult {
+    let StatefulSetSyncContext { set, pods, .. } = state;
     match step {
-        Step::Create(ordinal) => create_pod(cluster, state, *ordinal),
-        Step::EnsureClaims(ordinal) => ensure_claims(cluster, set, *ordinal),
-        Step::Delete(name) => delete_pod(cluster, set, name),
-        Step::Replace(name) => match delete_pod(cluster, set, name) {
+        StatefulSetAction::Create(ordinal) => create_pod(cluster, state, *ordinal),
+        StatefulSetAction::EnsureClaims(ordinal) => ensure_claims(cluster, set, *ordinal),
+        StatefulSetAction::Delete(name) => delete_pod(cluster, set, name),
+        StatefulSetAction::Replace(name) => match delete_pod(cluster, set, name) {
             Err(error) if error.is_not_found() => Ok(()),
             result => result,
         },
-        Step::RetainClaims(ordinal) | Step::Repair(ordinal) => {
+        StatefulSetAction::RetainClaims(ordinal) | StatefulSetAction::Repair(ordinal) => {
             let condemned = || pods.condemned.iter().find(|(found, _)| found == ordinal);
             let pod = pods.replicas.get(ordinal).or_else(|| condemned().map(|(_, pod)| pod));
             let Some(pod) = pod else { return Ok(()) };
             apply_claim_retention(cluster, state, *ordinal, pod.uid())?;
-            if matches!(step, Step::Repair(_)) && !identity::identity_matches(set, pod, *ordinal) {
+            if matches!(step, StatefulSetAction::Repair(_))
+                && !identity::identity_matches(set, pod, *ordinal)
+            {
                 return repair_pod(cluster, set, pod, *ordinal);
             }
             Ok(())
@@ -189,8 +205,12 @@ fn execute_step(cluster: &mut ControllerClient, state: &SyncContext, step: &Step
     }
 }
 
-fn create_pod(cluster: &mut ControllerClient, state: &SyncContext, ordinal: i64) -> ApiResult {
-    let SyncContext { set, spec, revisions, .. } = state;
+fn create_pod(
+    cluster: &mut ControllerClient,
+    state: &StatefulSetSyncContext,
+    ordinal: i64,
+) -> ApiResult {
+    let StatefulSetSyncContext { set, spec, revisions, .. } = state;
     let current = match spec.partition {
         Some(partition) => ordinal < spec.start + partition,
         None if spec.rolling => {
@@ -257,15 +277,17 @@ fn ensure_claims(cluster: &mut ControllerClient, set: &Value, ordinal: i64) -> A
 
 fn apply_claim_retention(
     cluster: &mut ControllerClient,
-    state: &SyncContext,
+    state: &StatefulSetSyncContext,
     ordinal: i64,
     pod_uid: &str,
 ) -> ApiResult {
-    let SyncContext { set, spec, .. } = state;
+    let StatefulSetSyncContext { set, spec, .. } = state;
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
         let in_range = spec.contains_ordinal(ordinal);
-        if let Some(owners) = claims::corrected_owners(&claim, set, &name, pod_uid, in_range) {
+        if let Some(owners) =
+            claims::updated_pvc_owner_references(&claim, set, &name, pod_uid, in_range)
+        {
             let mut claim = (*claim).clone();
             claim["metadata"]["ownerReferences"] = owners.into();
             cluster.update(&PERSISTENT_VOLUME_CLAIMS, claim)?;
@@ -274,10 +296,14 @@ fn apply_claim_retention(
     Ok(())
 }
 
-fn update_status(cluster: &mut ControllerClient, state: &SyncContext, replaced: bool) -> ApiResult {
-    let SyncContext { set, spec, revisions, pods } = state;
+fn update_status(
+    cluster: &mut ControllerClient,
+    state: &StatefulSetSyncContext,
+    replaced: bool,
+) -> ApiResult {
+    let StatefulSetSyncContext { set, spec, revisions, pods } = state;
     let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
-    let names = status::StatusRevisions {
+    let names = status::RevisionStatusFields {
         current: revisions.current.name(),
         update: revisions.update.name(),
         collisions: revisions.collisions,
@@ -285,7 +311,7 @@ fn update_status(cluster: &mut ControllerClient, state: &SyncContext, replaced: 
     let now = cluster.now();
     let status =
         status::compute_status(set, spec, &names, counted.map(|pod| &**pod), replaced, now);
-    if !status::needs_update(&set["status"], &status) {
+    if !status::status_needs_update(&set["status"], &status) {
         return Ok(());
     }
     let mut updated = (**set).clone();

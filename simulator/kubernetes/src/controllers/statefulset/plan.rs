@@ -61,7 +61,7 @@ impl StatefulSetSpec {
 
 /// One action of the StatefulSet controller. Steps run in order, and the first failure skips the remaining ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum StatefulSetAction {
     /// Create the PVCs and the pod of this ordinal.
     Create(i64),
     Delete(String),
@@ -83,7 +83,11 @@ pub(super) struct StatefulSetPods {
 }
 
 impl StatefulSetPods {
-    pub(super) fn classify(set: &str, spec: &StatefulSetSpec, pods: &[Arc<Value>]) -> Self {
+    pub(super) fn partition_by_ordinal_range(
+        set: &str,
+        spec: &StatefulSetSpec,
+        pods: &[Arc<Value>],
+    ) -> Self {
         let mut replicas = BTreeMap::new();
         let mut condemned = Vec::new();
         for pod in pods {
@@ -102,22 +106,24 @@ impl StatefulSetPods {
 
 /// Returns the pod and PVC actions that a StatefulSet needs next. `stale` lists the ordinals whose PVC is about to be
 /// garbage collected with a deleted pod. Those ordinals get no new pod until the PVC is gone.
-pub(super) fn plan(
+pub(super) fn plan_stateful_set_actions(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     update_revision: &str,
     stale: &BTreeSet<i64>,
     now: Timestamp,
-) -> Vec<Step> {
+) -> Vec<StatefulSetAction> {
     if spec.deleting {
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_replicas(spec, pods, stale, now, &mut steps) == OrderedProgress::Wait {
+    if plan_replicas(spec, pods, stale, now, &mut steps) == NextPodDecision::Wait {
         return steps;
     }
-    steps.extend(pods.condemned.iter().map(|(ordinal, _)| Step::RetainClaims(*ordinal)));
-    if plan_scale_down(spec, pods, now, &mut steps) == OrderedProgress::Wait {
+    steps.extend(
+        pods.condemned.iter().map(|(ordinal, _)| StatefulSetAction::RetainClaims(*ordinal)),
+    );
+    if plan_scale_down(spec, pods, now, &mut steps) == NextPodDecision::Wait {
         return steps;
     }
     if spec.rolling {
@@ -128,7 +134,7 @@ pub(super) fn plan(
 
 /// Whether planning may continue with the next pod. An `OrderedReady` StatefulSet handles one pod at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OrderedProgress {
+enum NextPodDecision {
     Go,
     Wait,
 }
@@ -138,22 +144,22 @@ fn plan_replicas(
     pods: &StatefulSetPods,
     stale: &BTreeSet<i64>,
     now: Timestamp,
-    steps: &mut Vec<Step>,
-) -> OrderedProgress {
+    steps: &mut Vec<StatefulSetAction>,
+) -> NextPodDecision {
     for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale.contains(&ordinal) => OrderedProgress::Wait,
+            None if stale.contains(&ordinal) => NextPodDecision::Wait,
             None => {
-                steps.push(Step::Create(ordinal));
-                OrderedProgress::Wait
+                steps.push(StatefulSetAction::Create(ordinal));
+                NextPodDecision::Wait
             }
             Some(pod) => plan_replica(spec, ordinal, pod, now, steps),
         };
-        if flow == OrderedProgress::Wait && spec.ordered {
-            return OrderedProgress::Wait;
+        if flow == NextPodDecision::Wait && spec.ordered {
+            return NextPodDecision::Wait;
         }
     }
-    OrderedProgress::Go
+    NextPodDecision::Go
 }
 
 fn plan_replica(
@@ -161,35 +167,35 @@ fn plan_replica(
     ordinal: i64,
     pod: &Value,
     now: Timestamp,
-    steps: &mut Vec<Step>,
-) -> OrderedProgress {
+    steps: &mut Vec<StatefulSetAction>,
+) -> NextPodDecision {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
-            steps.push(Step::Delete(pod.name().to_owned()));
+            steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         }
-        return OrderedProgress::Wait;
+        return NextPodDecision::Wait;
     }
     if pods::phase(pod) == "Pending" {
-        steps.push(Step::EnsureClaims(ordinal));
+        steps.push(StatefulSetAction::EnsureClaims(ordinal));
     }
     if spec.ordered && is_unavailable(pod, spec, now) {
-        return OrderedProgress::Wait;
+        return NextPodDecision::Wait;
     }
-    steps.push(Step::Repair(ordinal));
-    OrderedProgress::Go
+    steps.push(StatefulSetAction::Repair(ordinal));
+    NextPodDecision::Go
 }
 
 fn plan_scale_down(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     now: Timestamp,
-    steps: &mut Vec<Step>,
-) -> OrderedProgress {
-    let first_unavailable = first_unavailable(spec, pods, now);
+    steps: &mut Vec<StatefulSetAction>,
+) -> NextPodDecision {
+    let first_unavailable = first_unavailable_pod_name(spec, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
             if spec.ordered {
-                return OrderedProgress::Wait;
+                return NextPodDecision::Wait;
             }
             continue;
         }
@@ -197,17 +203,17 @@ fn plan_scale_down(
             pods::is_running_and_ready(pod) && pods::is_available(pod, spec.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
         if spec.ordered && blocks {
-            return OrderedProgress::Wait;
+            return NextPodDecision::Wait;
         }
-        steps.push(Step::Delete(pod.name().to_owned()));
+        steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         if spec.ordered {
-            return OrderedProgress::Wait;
+            return NextPodDecision::Wait;
         }
     }
-    OrderedProgress::Go
+    NextPodDecision::Go
 }
 
-fn first_unavailable<'a>(
+fn first_unavailable_pod_name<'a>(
     spec: &StatefulSetSpec,
     pods: &'a StatefulSetPods,
     now: Timestamp,
@@ -227,13 +233,13 @@ fn plan_rolling_update(
     pods: &StatefulSetPods,
     update_revision: &str,
     now: Timestamp,
-) -> Option<Step> {
+) -> Option<StatefulSetAction> {
     let first = spec.start + spec.partition.unwrap_or(0);
     for ordinal in (first..spec.start + spec.replicas).rev() {
         // A pod that is created in this pass is not available yet.
         let pod = pods.replicas.get(&ordinal)?;
         if identity::pod_revision(pod) != update_revision && !pod.is_terminating() {
-            return Some(Step::Replace(pod.name().to_owned()));
+            return Some(StatefulSetAction::Replace(pod.name().to_owned()));
         }
         if is_unavailable(pod, spec, now) {
             return None;
@@ -298,38 +304,44 @@ mod tests {
         })
     }
 
-    fn steps(set: &Value, pods: &[Arc<Value>]) -> Vec<Step> {
+    fn steps(set: &Value, pods: &[Arc<Value>]) -> Vec<StatefulSetAction> {
         let spec = StatefulSetSpec::from_set(set);
-        let sorted = StatefulSetPods::classify("demo", &spec, pods);
-        let steps = plan(&spec, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
-        let upkeep = |step: &Step| {
-            matches!(step, Step::Repair(_) | Step::EnsureClaims(_) | Step::RetainClaims(_))
+        let sorted = StatefulSetPods::partition_by_ordinal_range("demo", &spec, pods);
+        let steps =
+            plan_stateful_set_actions(&spec, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
+        let upkeep = |step: &StatefulSetAction| {
+            matches!(
+                step,
+                StatefulSetAction::Repair(_)
+                    | StatefulSetAction::EnsureClaims(_)
+                    | StatefulSetAction::RetainClaims(_)
+            )
         };
         steps.into_iter().filter(|step| !upkeep(step)).collect()
     }
 
-    fn delete(ordinal: i64) -> Step {
-        Step::Delete(format!("demo-{ordinal}"))
+    fn delete(ordinal: i64) -> StatefulSetAction {
+        StatefulSetAction::Delete(format!("demo-{ordinal}"))
     }
 
     #[test]
     fn an_ordered_set_creates_one_pod_and_waits_until_it_is_ready() {
         let set = set(3, "OrderedReady");
-        assert_eq!(steps(&set, &[]), [Step::Create(0)]);
+        assert_eq!(steps(&set, &[]), [StatefulSetAction::Create(0)]);
         assert_eq!(steps(&set, &[pod(0, "Running", false)]), []);
-        assert_eq!(steps(&set, &[pod(0, "Running", true)]), [Step::Create(1)]);
+        assert_eq!(steps(&set, &[pod(0, "Running", true)]), [StatefulSetAction::Create(1)]);
     }
 
     #[test]
     fn a_parallel_set_creates_all_pods_at_once() {
-        let expected = [Step::Create(0), Step::Create(2)];
+        let expected = [StatefulSetAction::Create(0), StatefulSetAction::Create(2)];
         let pods = [pod(1, "Pending", false)];
         assert_eq!(steps(&set(3, "Parallel"), &pods), expected);
     }
 
     #[test]
     fn a_huge_set_gets_a_limited_number_of_pods() {
-        let expected: Vec<_> = (0..MAX_PODS_PER_SET).map(Step::Create).collect();
+        let expected: Vec<_> = (0..MAX_PODS_PER_SET).map(StatefulSetAction::Create).collect();
         assert_eq!(steps(&set(2_000_000_000, "Parallel"), &[]), expected);
     }
 
@@ -369,10 +381,10 @@ mod tests {
     #[test]
     fn a_rolling_update_replaces_the_highest_old_pod_and_waits_for_it() {
         let set = set(3, "Parallel");
-        let replace = |ordinal: i64| Step::Replace(format!("demo-{ordinal}"));
+        let replace = |ordinal: i64| StatefulSetAction::Replace(format!("demo-{ordinal}"));
         assert_eq!(steps(&set, &[old(0), old(1), old(2)]), [replace(2)]);
         assert_eq!(steps(&set, &[old(0), old(1), terminating(&old(2))]), []);
-        assert_eq!(steps(&set, &[old(0), old(1)]), [Step::Create(2)]);
+        assert_eq!(steps(&set, &[old(0), old(1)]), [StatefulSetAction::Create(2)]);
         assert_eq!(steps(&set, &[old(0), old(1), pod(2, "Running", false)]), []);
         assert_eq!(steps(&set, &[old(0), old(1), pod(2, "Running", true)]), [replace(1)]);
     }
@@ -397,7 +409,7 @@ mod tests {
     fn ordinals_respect_the_start_ordinal() {
         let mut set = set(2, "Parallel");
         set["spec"]["ordinals"] = json!({"start": 5});
-        let expected = [Step::Create(6), delete(0)];
+        let expected = [StatefulSetAction::Create(6), delete(0)];
         let pods = [pod(0, "Running", true), pod(5, "Running", true)];
         assert_eq!(steps(&set, &pods), expected);
     }
@@ -408,16 +420,16 @@ mod tests {
         set["spec"]["minReadySeconds"] = 120.into();
         assert_eq!(steps(&set, &[pod(0, "Running", true)]), []);
         set["spec"]["minReadySeconds"] = 60.into();
-        assert_eq!(steps(&set, &[pod(0, "Running", true)]), [Step::Create(1)]);
+        assert_eq!(steps(&set, &[pod(0, "Running", true)]), [StatefulSetAction::Create(1)]);
     }
 
     #[test]
     fn nothing_is_created_on_a_claim_of_an_earlier_pod() {
         let set = set(2, "Parallel");
         let spec = StatefulSetSpec::from_set(&set);
-        let sorted = StatefulSetPods::classify("demo", &spec, &[]);
+        let sorted = StatefulSetPods::partition_by_ordinal_range("demo", &spec, &[]);
         let stale = BTreeSet::from([0]);
-        let steps = plan(&spec, &sorted, "new", &stale, timestamp_at(0));
-        assert_eq!(steps, [Step::Create(1)]);
+        let steps = plan_stateful_set_actions(&spec, &sorted, "new", &stale, timestamp_at(0));
+        assert_eq!(steps, [StatefulSetAction::Create(1)]);
     }
 }

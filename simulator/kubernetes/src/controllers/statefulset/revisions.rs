@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-const HASH_LABEL: &str = "controller.kubernetes.io/hash";
+const REVISION_HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
 pub(super) struct RevisionHistory {
     pub(super) current: Arc<Value>,
@@ -26,7 +26,10 @@ pub(super) struct RevisionHistory {
 }
 
 /// Returns a StatefulSet's ControllerRevisions. Creates one for the current pod template if none exists yet.
-pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<RevisionHistory> {
+pub(super) fn sync_revision_history(
+    cluster: &mut ControllerClient,
+    set: &Value,
+) -> ApiResult<RevisionHistory> {
     let mut all = adopt_and_list_revisions(cluster, set)?;
     let mut collisions = set["status"]["collisionCount"].as_i64().unwrap_or(0);
     let data = revision_data(set);
@@ -38,7 +41,7 @@ pub(super) fn resolve(cluster: &mut ControllerClient, set: &Value) -> ApiResult<
             again["revision"] = next.into();
             cluster.update(&CONTROLLER_REVISIONS, again)?
         }
-        None => create(cluster, set, data, next, &mut collisions)?,
+        None => create_controller_revision(cluster, set, data, next, &mut collisions)?,
     };
     if !all.iter().any(|revision| revision.uid() == update.uid()) {
         all.push(Arc::clone(&update));
@@ -106,7 +109,7 @@ fn is_adoptable(set: &Value, revision: &Value) -> bool {
         && !set.is_terminating()
 }
 
-fn create(
+fn create_controller_revision(
     cluster: &mut ControllerClient,
     set: &Value,
     data: Value,
@@ -129,7 +132,7 @@ fn create(
             revision["metadata"]["annotations"] = set["metadata"]["annotations"].clone();
         }
         ensure_object_at(&mut revision, &["metadata", "labels"])
-            .insert(HASH_LABEL.into(), hash.into());
+            .insert(REVISION_HASH_LABEL.into(), hash.into());
         if let Some(taken) = cluster.get(&CONTROLLER_REVISIONS, set.namespace(), &name) {
             if taken["data"] == data {
                 return Ok(taken);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{identity, plan::StatefulSetSpec};
 use crate::controllers::{object::Meta, pods};
 
-pub(super) struct StatusRevisions<'a> {
+pub(super) struct RevisionStatusFields<'a> {
     pub(super) current: &'a str,
     pub(super) update: &'a str,
     pub(super) collisions: i64,
@@ -15,7 +15,7 @@ pub(super) struct StatusRevisions<'a> {
 pub(super) fn compute_status<'a>(
     set: &Value,
     spec: &StatefulSetSpec,
-    revisions: &StatusRevisions,
+    revisions: &RevisionStatusFields,
     pods: impl Iterator<Item = &'a Value>,
     replaced: bool,
     now: Timestamp,
@@ -64,7 +64,7 @@ pub(super) fn compute_status<'a>(
 
 /// Whether the status must be written: `new` has a later `observedGeneration` than `old`, or different replica counts
 /// or revisions. A missing count is treated as zero.
-pub(super) fn needs_update(old: &Value, new: &Value) -> bool {
+pub(super) fn status_needs_update(old: &Value, new: &Value) -> bool {
     let generation = |status: &Value| status["observedGeneration"].as_i64().unwrap_or(0);
     let same = |field: &str| {
         let zero = |value: &Value| value.as_i64().unwrap_or(0);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     fn status_at(set: &Value, pods: &[Value], now: i64) -> Value {
-        let revisions = StatusRevisions { current: "old", update: "new", collisions: 0 };
+        let revisions = RevisionStatusFields { current: "old", update: "new", collisions: 0 };
         let spec = StatefulSetSpec::from_set(set);
         compute_status(set, &spec, &revisions, pods.iter(), false, timestamp_at(now))
     }
@@ -134,8 +134,8 @@ mod tests {
         let old = json!({"observedGeneration": 1, "replicas": 0, "availableReplicas": 0});
         let mut new = old.clone();
         new["readyReplicas"] = 0.into();
-        assert!(!needs_update(&old, &new));
+        assert!(!status_needs_update(&old, &new));
         new["readyReplicas"] = 1.into();
-        assert!(needs_update(&old, &new));
+        assert!(status_needs_update(&old, &new));
     }
 }

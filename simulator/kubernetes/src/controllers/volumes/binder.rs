@@ -13,19 +13,19 @@ use crate::{
         ApiServer, ObjectChange, quantity,
         resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, STORAGE_CLASSES},
     },
-    control_plane::node_affinity,
+    control_plane::volume_node_affinity,
     controllers::{
         client::{ApiResult, ControllerClient},
-        object::{Key, Meta, ensure_object_at},
+        object::{Meta, ObjectKey, ensure_object_at},
         queue::{Controller, Requeue},
         scheduler::SELECTED_NODE_ANNOTATION,
-        timings::{Delay, DelaySampler, Timings},
+        timings::{DelayRange, DelaySampler, Timings},
     },
 };
 
 /// The controller that provisions PersistentVolumes and binds them to PVCs.
 pub struct VolumeBinder {
-    provision: Delay,
+    provision: DelayRange,
     draw: DelaySampler,
     /// Provisioning operations in progress, by PVC UID.
     pending: BTreeMap<String, PendingProvision>,
@@ -43,7 +43,7 @@ struct PendingProvision {
 /// Interval between resyncs of all PVCs and volumes (`kube-controller-manager --pvclaimbinder-sync-period`).
 const RESYNC_PERIOD_SECONDS: i64 = 15;
 
-fn next_resync(now: Timestamp) -> Timestamp {
+fn next_binder_resync_time(now: Timestamp) -> Timestamp {
     let rest = RESYNC_PERIOD_SECONDS - now.as_second().rem_euclid(RESYNC_PERIOD_SECONDS);
     now + SignedDuration::from_secs(rest)
 }
@@ -65,34 +65,34 @@ impl Controller for VolumeBinder {
         "persistentvolume-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         if change.is_for_resource(&PERSISTENT_VOLUMES) {
             if change.deleted && object.text("/spec/persistentVolumeReclaimPolicy") == "Delete" {
                 self.deletes.lock().push(object.name().to_owned());
             }
-            let mut keys = vec![Key::from_object(object)];
+            let mut keys = vec![ObjectKey::from_object(object)];
             keys.extend(bound_claim_key(object));
             return keys;
         }
         if !change.is_for_resource(&PERSISTENT_VOLUME_CLAIMS) {
             return Vec::new();
         }
-        let mut keys = vec![Key::from_object(object)];
+        let mut keys = vec![ObjectKey::from_object(object)];
         if change.deleted {
             self.pending.remove(object.uid());
             let volume = object.text("/spec/volumeName");
             if !volume.is_empty() {
-                keys.push(Key::new("", volume));
+                keys.push(ObjectKey::new("", volume));
             }
         }
         keys
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         if key.namespace.is_empty() {
             return match cluster.get(&PERSISTENT_VOLUMES, "", &key.name) {
-                Some(volume) => reclaim(cluster, &volume),
+                Some(volume) => reclaim_volume(cluster, &volume),
                 None => Ok(Requeue::No),
             };
         }
@@ -108,7 +108,7 @@ impl Controller for VolumeBinder {
             };
         }
         match cluster.get(&PERSISTENT_VOLUMES, "", volume) {
-            Some(volume) => bind(cluster, &claim, &volume),
+            Some(volume) => bind_claim_to_volume(cluster, &claim, &volume),
             None => mark_claim_lost(cluster, &claim),
         }
     }
@@ -148,7 +148,7 @@ impl VolumeBinder {
         }
         let version = claim.text("/metadata/resourceVersion");
         if pending.resource_version != version {
-            pending.ready = next_resync(now);
+            pending.ready = next_binder_resync_time(now);
             pending.resource_version = version.to_owned();
             return Ok(Requeue::At(pending.ready));
         }
@@ -159,7 +159,7 @@ impl VolumeBinder {
             None => {
                 let mut volume = new_volume(&name, claim, &class);
                 let provisioner = class.text("/provisioner");
-                let affinity = node.and_then(|node| node_affinity(provisioner, &node));
+                let affinity = node.and_then(|node| volume_node_affinity(provisioner, &node));
                 if let Some(affinity) = affinity {
                     volume["spec"]["nodeAffinity"] = affinity;
                 }
@@ -168,7 +168,7 @@ impl VolumeBinder {
         };
         let message = format!("Successfully provisioned volume {name}");
         cluster.record_event(claim, "ProvisioningSucceeded", &message);
-        bind(cluster, claim, &volume)
+        bind_claim_to_volume(cluster, claim, &volume)
     }
 
     fn start_provisioning(
@@ -182,7 +182,7 @@ impl VolumeBinder {
             class.text("/provisioner")
         );
         cluster.record_event(claim, "ExternalProvisioning", &message);
-        let ready = cluster.now() + self.draw.delay(self.provision);
+        let ready = cluster.now() + self.draw.sample_delay(self.provision);
         let resource_version = claim.text("/metadata/resourceVersion").to_owned();
         self.pending.insert(claim.uid().to_owned(), PendingProvision { ready, resource_version });
         Requeue::At(ready)
@@ -225,13 +225,17 @@ fn claim_ref(claim: &Value) -> Value {
     })
 }
 
-fn bound_claim_key(volume: &Value) -> Option<Key> {
+fn bound_claim_key(volume: &Value) -> Option<ObjectKey> {
     let reference = volume["spec"]["claimRef"].as_object()?;
-    Some(Key::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
+    Some(ObjectKey::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
 }
 
 /// Binds a PVC to a volume, expands the volume if requested, and updates both statuses.
-fn bind(cluster: &mut ControllerClient, claim: &Value, volume: &Value) -> ApiResult<Requeue> {
+fn bind_claim_to_volume(
+    cluster: &mut ControllerClient,
+    claim: &Value,
+    volume: &Value,
+) -> ApiResult<Requeue> {
     let owner = volume.text("/spec/claimRef/uid");
     if !owner.is_empty() && owner != claim.uid() {
         let message = format!("volume {:?} already bound to a different claim.", volume.name());
@@ -246,7 +250,7 @@ fn bind(cluster: &mut ControllerClient, claim: &Value, volume: &Value) -> ApiRes
     let mut bound = claim.clone();
     let requested = claim["spec"]["resources"]["requests"]["storage"].clone();
     let grown = parse_quantity(&requested) > parse_quantity(&volume["spec"]["capacity"]["storage"]);
-    if grown && can_expand(cluster, claim) {
+    if grown && class_allows_expansion(cluster, claim) {
         volume["spec"]["capacity"]["storage"] = requested;
         volume = (*cluster.update(&PERSISTENT_VOLUMES, volume)?).clone();
     }
@@ -276,7 +280,7 @@ fn parse_quantity(quantity_text: &Value) -> i128 {
     quantity_text.as_str().and_then(quantity::parse_nanos).unwrap_or(0)
 }
 
-fn can_expand(cluster: &ControllerClient, claim: &Value) -> bool {
+fn class_allows_expansion(cluster: &ControllerClient, claim: &Value) -> bool {
     let class = cluster.get(&STORAGE_CLASSES, "", storage_class_name(claim));
     class.is_some_and(|class| class["allowVolumeExpansion"] == true)
 }
@@ -295,7 +299,7 @@ fn mark_claim_lost(cluster: &mut ControllerClient, claim: &Value) -> ApiResult<R
 }
 
 /// Releases a volume whose PVC is gone, and deletes it if its reclaim policy is `Delete`.
-fn reclaim(cluster: &mut ControllerClient, volume: &Value) -> ApiResult<Requeue> {
+fn reclaim_volume(cluster: &mut ControllerClient, volume: &Value) -> ApiResult<Requeue> {
     let Some(key) = bound_claim_key(volume) else {
         return set_phase(cluster, volume, "Available").map(|_| Requeue::No);
     };

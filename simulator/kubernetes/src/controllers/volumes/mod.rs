@@ -8,5 +8,5 @@
 mod binder;
 mod protection;
 
-pub use self::{binder::VolumeBinder, protection::VolumeProtection};
+pub use self::{binder::VolumeBinder, protection::VolumeProtectionController};
 pub use crate::compat::controllers_volumes::*;

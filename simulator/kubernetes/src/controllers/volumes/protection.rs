@@ -12,7 +12,7 @@ use crate::{
     },
     controllers::{
         client::{ApiResult, ControllerClient},
-        object::{Key, Meta, add_finalizer, remove_finalizer},
+        object::{Meta, ObjectKey, add_finalizer, remove_finalizer},
         pods,
         queue::{Controller, Requeue},
     },
@@ -23,29 +23,29 @@ const PV_FINALIZER: &str = "kubernetes.io/pv-protection";
 
 /// The controller that blocks the deletion of PVCs and PersistentVolumes that are in use.
 #[derive(Debug, Default)]
-pub struct VolumeProtection;
+pub struct VolumeProtectionController;
 
-impl Controller for VolumeProtection {
+impl Controller for VolumeProtectionController {
     fn name(&self) -> &'static str {
         "pvc-protection-controller"
     }
 
-    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<Key> {
+    fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
         let object = &change.object;
         let stored = change.is_for_resource(&PERSISTENT_VOLUME_CLAIMS)
             || change.is_for_resource(&PERSISTENT_VOLUMES);
         if stored && !change.deleted {
-            return vec![Key::from_object(object)];
+            return vec![ObjectKey::from_object(object)];
         }
         if change.is_for_resource(&PODS) && (change.deleted || pods::is_finished(object)) {
             return pods::claim_names(object)
-                .map(|name| Key::new(object.namespace(), name))
+                .map(|name| ObjectKey::new(object.namespace(), name))
                 .collect();
         }
         Vec::new()
     }
 
-    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &Key) -> ApiResult<Requeue> {
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
         let volume = key.namespace.is_empty();
         let (resource, finalizer): (&Resource, &str) = if volume {
             (&PERSISTENT_VOLUMES, PV_FINALIZER)

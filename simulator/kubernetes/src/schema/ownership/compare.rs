@@ -6,22 +6,22 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{TraversalKind, identify_items, traversal_kind},
+    items::{TraversalKind, items_with_path_elements, traversal_kind},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
 
 /// The fields that were added, modified or removed between two versions of an object. No path is in more than one set.
 #[derive(Debug, Default)]
-pub(super) struct Comparison {
+pub(super) struct FieldDiff {
     pub(super) added: FieldSet,
     pub(super) modified: FieldSet,
     pub(super) removed: FieldSet,
 }
 
-impl Comparison {
+impl FieldDiff {
     /// Drops all differences at or below the `ignored` fields.
-    pub(super) fn without(self, ignored: &FieldSet) -> Self {
+    pub(super) fn excluding_fields(self, ignored: &FieldSet) -> Self {
         Self {
             added: self.added.recursive_difference(ignored),
             modified: self.modified.recursive_difference(ignored),
@@ -29,24 +29,24 @@ impl Comparison {
         }
     }
 
-    pub(super) fn changed(&self) -> FieldSet {
+    pub(super) fn added_or_modified(&self) -> FieldSet {
         self.modified.union(&self.added)
     }
 }
 
-pub(super) fn compare(old: &Value, new: &Value, node: &TypeNode) -> Comparison {
-    let mut comparer = Comparer::default();
+pub(super) fn compare(old: &Value, new: &Value, node: &TypeNode) -> FieldDiff {
+    let mut comparer = FieldDiffBuilder::default();
     comparer.visit(Some(old), Some(new), node);
     comparer.comparison
 }
 
 #[derive(Default)]
-struct Comparer {
-    comparison: Comparison,
+struct FieldDiffBuilder {
+    comparison: FieldDiff,
     path: Vec<PathElement>,
 }
 
-impl Comparer {
+impl FieldDiffBuilder {
     fn visit(&mut self, old: Option<&Value>, new: Option<&Value>, node: &TypeNode) {
         // Fast path: most subtrees are unchanged, and an equality check is cheaper than a walk.
         if old.zip(new).is_some_and(|(old, new)| json_equal(old, new)) {
@@ -54,12 +54,12 @@ impl Comparer {
         }
         let (old_walk, new_walk) = (traversal_kind(node, old), traversal_kind(node, new));
         let leaf = match (old, new) {
-            (_, None) => self.visit_by_kind(old_walk, old, new, node),
+            (_, None) => self.compare_as_kind(old_walk, old, new, node),
             (Some(_), Some(_)) if old_walk != new_walk => {
-                self.visit_by_kind(old_walk, old, new, node);
-                self.visit_by_kind(new_walk, old, new, node)
+                self.compare_as_kind(old_walk, old, new, node);
+                self.compare_as_kind(new_walk, old, new, node)
             }
-            _ => self.visit_by_kind(new_walk, old, new, node),
+            _ => self.compare_as_kind(new_walk, old, new, node),
         };
         if !leaf && old.is_none() {
             self.comparison.added.insert(&self.path);
@@ -70,7 +70,7 @@ impl Comparer {
 
     /// Records the differences between `old` and `new`, treating them as the kind `how`. Returns true if they were
     /// compared as whole values, and false if their fields or items were compared.
-    fn visit_by_kind(
+    fn compare_as_kind(
         &mut self,
         how: TraversalKind,
         old: Option<&Value>,
@@ -110,15 +110,20 @@ impl Comparer {
         let new = new.and_then(Value::as_object).unwrap_or(&empty);
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
         for name in names {
-            if let Some(below) = node.field(name) {
-                self.descend(PathElement::Field(name.clone()), old.get(name), new.get(name), below);
+            if let Some(below) = node.field_type(name) {
+                self.visit_child(
+                    PathElement::Field(name.clone()),
+                    old.get(name),
+                    new.get(name),
+                    below,
+                );
             }
         }
     }
 
     fn visit_items(&mut self, old: Option<&Value>, new: Option<&Value>, node: &TypeNode) {
-        let old = identify_items(node, old).unwrap_or_default();
-        let new = identify_items(node, new).unwrap_or_default();
+        let old = items_with_path_elements(node, old).unwrap_or_default();
+        let new = items_with_path_elements(node, new).unwrap_or_default();
         let elements: BTreeSet<&PathElement> =
             old.iter().chain(&new).map(|(element, _)| element).collect();
         for element in elements {
@@ -126,7 +131,7 @@ impl Comparer {
                 let twins = list.iter().filter(|(other, _)| other == element);
                 twins.map(|(_, item)| (*item).clone()).collect()
             };
-            self.visit_items_with_key(element, &of(&old), &of(&new), node.item());
+            self.visit_items_with_key(element, &of(&old), &of(&new), node.list_item_type());
         }
     }
 
@@ -142,7 +147,9 @@ impl Comparer {
         let mut path = self.path.clone();
         path.push(element.clone());
         match (old, new) {
-            ([] | [_], [] | [_]) => self.descend(element.clone(), old.first(), new.first(), item),
+            ([] | [_], [] | [_]) => {
+                self.visit_child(element.clone(), old.first(), new.first(), item)
+            }
             ([_, _, ..], [_, _, ..]) => {
                 if !json_equal(&Value::from(old), &Value::from(new)) {
                     self.comparison.modified.insert(&path);
@@ -150,20 +157,20 @@ impl Comparer {
             }
             ([_, _, ..], _) => {
                 if let Some(new) = new.first() {
-                    self.descend(element.clone(), None, Some(new), item);
+                    self.visit_child(element.clone(), None, Some(new), item);
                 }
                 self.comparison.removed.insert(&path);
             }
             (_, [_, _, ..]) => {
                 if let Some(old) = old.first() {
-                    self.descend(element.clone(), Some(old), None, item);
+                    self.visit_child(element.clone(), Some(old), None, item);
                 }
                 self.comparison.added.insert(&path);
             }
         }
     }
 
-    fn descend(
+    fn visit_child(
         &mut self,
         element: PathElement,
         old: Option<&Value>,

@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, fmt};
 
 use super::{
-    managers::{ManagedFieldsEntry, ManagerId, Operation},
-    path::Path,
+    managers::{ManagedFieldsEntry, ManagerId, ManagerOperation},
+    path::ManagedFieldPath,
 };
 
 /// The reason a server-side apply was rejected.
@@ -33,7 +33,11 @@ pub struct Conflict {
 }
 
 impl Conflict {
-    pub(super) fn new(identity: &ManagerId, entry: &ManagedFieldsEntry, field: &Path) -> Self {
+    pub(super) fn new(
+        identity: &ManagerId,
+        entry: &ManagedFieldsEntry,
+        field: &ManagedFieldPath,
+    ) -> Self {
         Self { manager: format_manager(identity, entry), field: field.to_string() }
     }
 }
@@ -43,7 +47,7 @@ fn format_manager(identity: &ManagerId, entry: &ManagedFieldsEntry) -> String {
     if !identity.subresource.is_empty() {
         printed += &format!(" with subresource {:?}", identity.subresource);
     }
-    if identity.operation == Operation::Update {
+    if identity.operation == ManagerOperation::Update {
         printed += &format!(" using {}", entry.api_version);
     }
     printed

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::path::{Path, PathElement};
+use super::path::{ManagedFieldPath, PathElement};
 use crate::schema::types::TypeNode;
 
 /// A set of field paths, stored as a trie. The set can contain `.a` without `.a.b`, and `.a.b` without `.a`.
@@ -19,7 +19,7 @@ impl FieldSet {
     pub(super) fn from_paths<'a>(paths: impl IntoIterator<Item = &'a [&'a str]>) -> Self {
         let mut set = Self::default();
         for path in paths {
-            set.insert(&Path::from_fields(path).0);
+            set.insert(&ManagedFieldPath::from_fields(path).0);
         }
         set
     }
@@ -47,13 +47,13 @@ impl FieldSet {
 
     /// Returns all paths, in the order that the API server uses in conflict messages: within each object, the paths of
     /// its own fields come before the paths that lead deeper.
-    pub(super) fn paths(&self) -> Vec<Path> {
+    pub(super) fn paths(&self) -> Vec<ManagedFieldPath> {
         let mut paths = Vec::new();
-        self.collect_paths(&Path::default(), &mut paths);
+        self.collect_paths(&ManagedFieldPath::default(), &mut paths);
         paths
     }
 
-    fn collect_paths(&self, prefix: &Path, paths: &mut Vec<Path>) {
+    fn collect_paths(&self, prefix: &ManagedFieldPath, paths: &mut Vec<ManagedFieldPath>) {
         let members = self.children.iter().filter(|(_, child)| child.member);
         paths.extend(members.map(|(element, _)| prefix.child(element.clone())));
         for (element, child) in &self.children {
@@ -71,28 +71,29 @@ impl FieldSet {
     }
 
     pub(super) fn intersection(&self, other: &Self) -> Self {
-        self.combine(other, self.member && other.member, |mine, theirs| {
+        self.combine_children_with(other, self.member && other.member, |mine, theirs| {
             theirs.map(|theirs| mine.intersection(theirs))
         })
     }
 
     /// Returns the paths in this set that are not in `other`. If `other` has `.a`, this still keeps `.a.b`.
     pub(super) fn difference(&self, other: &Self) -> Self {
-        self.combine(other, self.member && !other.member, |mine, theirs| {
+        self.combine_children_with(other, self.member && !other.member, |mine, theirs| {
             Some(theirs.map_or_else(|| mine.clone(), |theirs| mine.difference(theirs)))
         })
     }
 
     /// Returns the paths in this set that are neither in `other` nor below a path in `other`.
     pub(super) fn recursive_difference(&self, other: &Self) -> Self {
-        self.combine(other, self.member && !other.member, |mine, theirs| match theirs {
+        self.combine_children_with(other, self.member && !other.member, |mine, theirs| match theirs
+        {
             None => Some(mine.clone()),
             Some(theirs) if theirs.member => None,
             Some(theirs) => Some(mine.recursive_difference(theirs)),
         })
     }
 
-    fn combine(
+    fn combine_children_with(
         &self,
         other: &Self,
         member: bool,
@@ -110,8 +111,8 @@ impl FieldSet {
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {
-                PathElement::Field(name) => (node.field(name), node.declares_field(name)),
-                PathElement::Key(_) => (Some(node.item()), false),
+                PathElement::Field(name) => (node.field_type(name), node.declares_field(name)),
+                PathElement::Key(_) => (Some(node.list_item_type()), false),
                 PathElement::Value(_) | PathElement::Index(_) => (None, false),
             };
             let mut child = below.map_or_else(|| child.clone(), |it| child.with_parent_fields(it));

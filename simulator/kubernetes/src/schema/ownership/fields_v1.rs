@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    path::{KeyValue, PathElement},
+    path::{ListItemKey, PathElement},
 };
 
 pub(super) fn encode(set: &FieldSet) -> Value {
@@ -40,11 +40,11 @@ fn encode_element(element: &PathElement) -> String {
         PathElement::Key(fields) => {
             let pairs: Vec<String> = fields
                 .iter()
-                .map(|(name, KeyValue(value))| format!("{}:{value}", Value::from(name.as_str())))
+                .map(|(name, ListItemKey(value))| format!("{}:{value}", Value::from(name.as_str())))
                 .collect();
             escape_html(format!("k:{{{}}}", pairs.join(",")))
         }
-        PathElement::Value(KeyValue(value)) => escape_html(format!("v:{value}")),
+        PathElement::Value(ListItemKey(value)) => escape_html(format!("v:{value}")),
         PathElement::Index(index) => format!("i:{index}"),
     }
 }
@@ -62,11 +62,11 @@ fn decode_element(key: &str) -> Option<PathElement> {
         ("f:", name) => Some(PathElement::Field(name.to_owned())),
         ("k:", fields) => {
             let fields: Map<String, Value> = serde_json::from_str(fields).ok()?;
-            let mut fields: Vec<_> = fields.into_iter().map(|(k, v)| (k, KeyValue(v))).collect();
+            let mut fields: Vec<_> = fields.into_iter().map(|(k, v)| (k, ListItemKey(v))).collect();
             fields.sort();
             Some(PathElement::Key(fields))
         }
-        ("v:", value) => Some(PathElement::Value(KeyValue(serde_json::from_str(value).ok()?))),
+        ("v:", value) => Some(PathElement::Value(ListItemKey(serde_json::from_str(value).ok()?))),
         ("i:", index) => Some(PathElement::Index(index.parse().ok()?)),
         _ => None,
     }

@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use super::path::{KeyValue, PathElement};
-use crate::schema::types::{ListMapKey, Shape, TypeNode};
+use super::path::{ListItemKey, PathElement};
+use crate::schema::types::{ListMapKey, MergeShape, TypeNode};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TraversalKind {
@@ -14,13 +14,13 @@ pub(super) enum TraversalKind {
 }
 
 /// Returns whether server-side apply treats `value` as a single value, a map or a list. This follows the schema `node`.
-/// For a value without a schema ([`Shape::Open`]), it follows the JSON type.
+/// For a value without a schema ([`MergeShape::Open`]), it follows the JSON type.
 pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
-        Shape::Leaf | Shape::Scalar(_) => TraversalKind::Leaf,
-        Shape::Map { .. } => TraversalKind::Map,
-        Shape::Keyed { .. } | Shape::Set => TraversalKind::List,
-        Shape::Open => match value {
+        MergeShape::Leaf | MergeShape::Scalar(_) => TraversalKind::Leaf,
+        MergeShape::Map { .. } => TraversalKind::Map,
+        MergeShape::Keyed { .. } | MergeShape::Set => TraversalKind::List,
+        MergeShape::Open => match value {
             // Treat null as an empty map, so that it keeps the existing value instead of replacing it.
             Some(Value::Object(_) | Value::Null) => TraversalKind::Map,
             _ => TraversalKind::Leaf,
@@ -33,7 +33,7 @@ pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> Traversa
 /// # Errors
 ///
 /// Returns the real API server's message for each item that cannot be identified.
-pub(super) fn identify_items<'a>(
+pub(super) fn items_with_path_elements<'a>(
     node: &TypeNode,
     list: Option<&'a Value>,
 ) -> Result<Vec<(PathElement, &'a Value)>, Vec<String>> {
@@ -50,12 +50,12 @@ pub(super) fn identify_items<'a>(
 
 fn item_path_element(node: &TypeNode, item: &Value) -> Result<PathElement, String> {
     match &node.shape {
-        Shape::Keyed { keys, .. } => keyed_item_element(keys, item),
-        _ => set_item_element(item).map_err(str::to_owned),
+        MergeShape::Keyed { keys, .. } => path_element_for_keyed_item(keys, item),
+        _ => path_element_for_set_item(item).map_err(str::to_owned),
     }
 }
 
-fn keyed_item_element(keys: &[ListMapKey], item: &Value) -> Result<PathElement, String> {
+fn path_element_for_keyed_item(keys: &[ListMapKey], item: &Value) -> Result<PathElement, String> {
     let fields = match item {
         Value::Object(fields) => fields,
         Value::Null => {
@@ -65,7 +65,7 @@ fn keyed_item_element(keys: &[ListMapKey], item: &Value) -> Result<PathElement, 
     };
     let present = keys.iter().filter_map(|key| {
         let value = fields.get(&key.name).or(key.default.as_ref())?;
-        Some((key.name.clone(), KeyValue(value.clone())))
+        Some((key.name.clone(), ListItemKey(value.clone())))
     });
     let mut element: Vec<_> = present.collect();
     if element.is_empty() {
@@ -79,11 +79,11 @@ fn keyed_item_element(keys: &[ListMapKey], item: &Value) -> Result<PathElement, 
     Ok(PathElement::Key(element))
 }
 
-fn set_item_element(item: &Value) -> Result<PathElement, &'static str> {
+fn path_element_for_set_item(item: &Value) -> Result<PathElement, &'static str> {
     match item {
         Value::Object(_) => Err("associative list without keys has an element that's a map type"),
         Value::Array(_) => Err("not supported: associative list with lists as elements"),
         Value::Null => Err("associative list without keys has an element that's an explicit null"),
-        scalar => Ok(PathElement::Value(KeyValue(scalar.clone()))),
+        scalar => Ok(PathElement::Value(ListItemKey(scalar.clone()))),
     }
 }

@@ -12,7 +12,7 @@ use crate::object::timestamp_to_json;
 
 /// The `operation` of a `managedFields` entry: server-side apply or any other write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Operation {
+pub(super) enum ManagerOperation {
     Apply,
     Update,
 }
@@ -22,13 +22,13 @@ pub(super) enum Operation {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ManagerId {
     pub(super) manager: String,
-    pub(super) operation: Operation,
+    pub(super) operation: ManagerOperation,
     pub(super) api_version: String,
     pub(super) subresource: String,
 }
 
 impl ManagerId {
-    pub(super) fn new(manager: &Manager, operation: Operation) -> Self {
+    pub(super) fn new(manager: &Manager, operation: ManagerOperation) -> Self {
         let name = if manager.name.is_empty() { "unknown" } else { &manager.name };
         let id = Self {
             manager: name.to_owned(),
@@ -42,8 +42,8 @@ impl ManagerId {
     /// Sets `api_version` if the operation is `Update`. The ID of an `Apply` manager has no API version.
     pub(super) fn with_api_version(self, api_version: &str) -> Self {
         match self.operation {
-            Operation::Apply => self,
-            Operation::Update => Self { api_version: api_version.to_owned(), ..self },
+            ManagerOperation::Apply => self,
+            ManagerOperation::Update => Self { api_version: api_version.to_owned(), ..self },
         }
     }
 }
@@ -59,19 +59,19 @@ pub(super) struct ManagedFieldsEntry {
 pub(super) type ManagedFields = BTreeMap<ManagerId, ManagedFieldsEntry>;
 
 /// Decodes an object's `managedFields`. Returns no managers if the field is missing or malformed.
-pub(super) fn read(object: &Value) -> ManagedFields {
+pub(super) fn read_managed_fields(object: &Value) -> ManagedFields {
     let entries = object.pointer("/metadata/managedFields");
-    entries.and_then(decode).unwrap_or_default()
+    entries.and_then(decode_managed_fields).unwrap_or_default()
 }
 
 /// Whether the client requests a reset of `managedFields` by sending `[]` or `[{}]`.
-pub(super) fn resets_managed_fields(object: &Value) -> bool {
+pub(super) fn requests_managed_fields_reset(object: &Value) -> bool {
     let entries = &object["metadata"]["managedFields"];
     *entries == json!([]) || *entries == json!([{}])
 }
 
 /// Sets an object's `managedFields`, or removes the field if there are no managers.
-pub(super) fn write(object: &mut Value, managers: &ManagedFields) {
+pub(super) fn write_managed_fields(object: &mut Value, managers: &ManagedFields) {
     write_entries(object, managers.iter().collect());
 }
 
@@ -88,19 +88,19 @@ pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &Manag
     }
     let metadata = object.entry("metadata").or_insert_with(|| json!({}));
     if let Some(metadata) = metadata.as_object_mut() {
-        metadata.insert("managedFields".to_owned(), encode(entries));
+        metadata.insert("managedFields".to_owned(), encode_managed_fields(entries));
     }
 }
 
-fn decode(entries: &Value) -> Option<ManagedFields> {
+fn decode_managed_fields(entries: &Value) -> Option<ManagedFields> {
     entries.as_array()?.iter().map(decode_entry).collect()
 }
 
 fn decode_entry(entry: &Value) -> Option<(ManagerId, ManagedFieldsEntry)> {
     let text = |name| entry.get(name).and_then(Value::as_str).unwrap_or_default();
     let operation = match text("operation") {
-        "Apply" => Operation::Apply,
-        "Update" => Operation::Update,
+        "Apply" => ManagerOperation::Apply,
+        "Update" => ManagerOperation::Update,
         _ => return None,
     };
     let api_version = text("apiVersion").to_owned();
@@ -120,7 +120,7 @@ fn decode_entry(entry: &Value) -> Option<(ManagerId, ManagedFieldsEntry)> {
     Some((identity.with_api_version(&api_version), ManagedFieldsEntry { set, api_version, time }))
 }
 
-fn encode(mut entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) -> Value {
+fn encode_managed_fields(mut entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) -> Value {
     entries.sort_by_key(|&(id, entry)| {
         let time = entry.time.map_or(0, Timestamp::as_second);
         (id.operation, time, &id.manager, &entry.api_version, &id.subresource)
@@ -131,8 +131,8 @@ fn encode(mut entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) -> Value {
 
 fn encode_entry(identity: &ManagerId, entry: &ManagedFieldsEntry) -> Value {
     let operation = match identity.operation {
-        Operation::Apply => "Apply",
-        Operation::Update => "Update",
+        ManagerOperation::Apply => "Apply",
+        ManagerOperation::Update => "Update",
     };
     let mut encoded = json!({
         "manager": identity.manager, "operation": operation, "apiVersion": entry.api_version,

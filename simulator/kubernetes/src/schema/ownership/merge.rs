@@ -6,7 +6,7 @@
 use serde_json::{Map, Value};
 
 use super::{
-    items::{TraversalKind, identify_items, traversal_kind},
+    items::{TraversalKind, items_with_path_elements, traversal_kind},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
@@ -32,7 +32,7 @@ fn merge_maps(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) ->
     }
     let only_new = new.keys().filter(|name| !old.contains_key(*name));
     let merged = old.keys().chain(only_new).filter_map(|name| {
-        let merged = match node.field(name) {
+        let merged = match node.field_type(name) {
             Some(below) => merge_value(old.get(name), new.get(name), below),
             None => new.get(name).or(old.get(name)).cloned(),
         };
@@ -42,15 +42,15 @@ fn merge_maps(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) ->
 }
 
 fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -> Option<Value> {
-    let old = identify_items(node, live).unwrap_or_default();
-    let new = identify_items(node, applied).unwrap_or_default();
+    let old = items_with_path_elements(node, live).unwrap_or_default();
+    let new = items_with_path_elements(node, applied).unwrap_or_default();
     if old.is_empty() && new.is_empty() {
         return applied.or(live).cloned();
     }
     let merged = merged_order(&old, &new).into_iter().filter_map(|slot| match slot {
-        ItemSource::Live(i) => merge_value(Some(old[i].1), None, node.item()),
-        ItemSource::Applied(i) => {
-            merge_value(find_unique_item(&old, &new[i].0), Some(new[i].1), node.item())
+        MergedItemSource::Live(i) => merge_value(Some(old[i].1), None, node.list_item_type()),
+        MergedItemSource::Applied(i) => {
+            merge_value(find_unique_item(&old, &new[i].0), Some(new[i].1), node.list_item_type())
         }
     });
     Some(Value::Array(merged.collect()))
@@ -68,7 +68,7 @@ fn find_unique_item<'a>(
     }
 }
 
-enum ItemSource {
+enum MergedItemSource {
     Live(usize),
     Applied(usize),
 }
@@ -79,7 +79,10 @@ fn contains_element(items: &[(PathElement, &Value)], element: &PathElement) -> b
 
 /// Returns the order of the items after merging the applied list `new` into the live list `old`. Items in `new` keep
 /// their order. An item that is only in `old` is placed before the next item of `old` that is also in `new`.
-fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) -> Vec<ItemSource> {
+fn merged_order(
+    old: &[(PathElement, &Value)],
+    new: &[(PathElement, &Value)],
+) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();
     let mut slots = Vec::with_capacity(old.len() + new.len());
@@ -88,7 +91,7 @@ fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) ->
         if i < old.len() && j < new.len() {
             let element = &old[i].0;
             if *element == new[j].0 {
-                slots.push(ItemSource::Applied(j));
+                slots.push(MergedItemSource::Applied(j));
                 (i, j) = (i + 1, j + 1);
                 next_shared = shared.next();
                 continue;
@@ -102,7 +105,7 @@ fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) ->
         if i < old.len() {
             let element = &old[i].0;
             if !contains_element(new, element) {
-                slots.push(ItemSource::Live(i));
+                slots.push(MergedItemSource::Live(i));
                 i += 1;
                 continue;
             }
@@ -111,7 +114,7 @@ fn merged_order(old: &[(PathElement, &Value)], new: &[(PathElement, &Value)]) ->
             }
         }
         if j < new.len() {
-            slots.push(ItemSource::Applied(j));
+            slots.push(MergedItemSource::Applied(j));
             if next_shared == Some(&new[j].0) {
                 next_shared = shared.next();
             }

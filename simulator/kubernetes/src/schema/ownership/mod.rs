@@ -31,11 +31,11 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 pub use conflict::{ApplyError, Conflict, TypeMismatch};
-pub use scale::ScaleOwners;
+pub use scale::ScaleFieldOwnership;
 
 use self::{
     field_set::FieldSet,
-    managers::{ManagedFields, ManagedFieldsEntry, ManagerId, Operation},
+    managers::{ManagedFields, ManagedFieldsEntry, ManagerId, ManagerOperation},
 };
 use super::types::TypeSchema;
 
@@ -70,10 +70,10 @@ pub fn apply(
         return Err(ApplyError::ManagedFields);
     }
     type_check::check_types(applied, &schema.root).map_err(ApplyError::Type)?;
-    let empty = empty_object(schema, applied);
+    let empty = zero_object_of_kind(schema, applied);
     let ignored = ignored_fields(manager, schema);
-    let me = ManagerId::new(manager, Operation::Apply);
-    let mut managers = live.map(managers::read).unwrap_or_default();
+    let me = ManagerId::new(manager, ManagerOperation::Apply);
+    let mut managers = live.map(managers::read_managed_fields).unwrap_or_default();
     if let (Some(live), true) = (live, managers.is_empty()) {
         managers = owners_before_first_apply(&empty, live, manager, schema);
     }
@@ -89,18 +89,19 @@ pub fn apply(
     managers.insert(me.clone(), mine);
     let merged = merge::merge(live, applied, &schema.root);
     let previous = previous.map(|entry| entry.set).unwrap_or_default();
-    let mut result = prune::prune(&merged, &previous, &me, &managers, &schema.root);
+    let mut result =
+        prune::prune_unapplied_fields(&merged, &previous, &me, &managers, &schema.root);
 
-    let comparison = compare::compare(live, &result, &schema.root).without(&ignored);
-    update::take_ownership(&mut managers, &me, &comparison, force)
+    let comparison = compare::compare(live, &result, &schema.root).excluding_fields(&ignored);
+    update::take_fields_from_other_managers(&mut managers, &me, &comparison, force)
         .map_err(ApplyError::Conflicts)?;
-    strip_metadata(&mut managers, &me);
+    strip_unownable_fields(&mut managers, &me);
     if !compare::json_equal(live, &result)
         && let Some(mine) = managers.get_mut(&me)
     {
         mine.time = Some(manager.time);
     }
-    managers::write(&mut result, &managers);
+    managers::write_managed_fields(&mut result, &managers);
     Ok(result)
 }
 
@@ -115,16 +116,16 @@ pub fn track_update(
 ) -> Value {
     let mut managers = managers_for_update(old, new, manager);
     let mut result = new.clone();
-    managers::write(&mut result, &ManagedFields::new());
+    managers::write_managed_fields(&mut result, &ManagedFields::new());
     if managers.is_empty() && old.is_some() {
         // The object has no ownership data; starting now would attribute everything to this manager.
         return result;
     }
-    let empty = empty_object(schema, new);
+    let empty = zero_object_of_kind(schema, new);
     let old = old.unwrap_or(&empty);
-    update::record_update(&mut managers, old, &result, manager, schema);
+    update::record_update_ownership(&mut managers, old, &result, manager, schema);
     update::cap_update_managers(&mut managers);
-    managers::write(&mut result, &managers);
+    managers::write_managed_fields(&mut result, &managers);
     result
 }
 
@@ -135,14 +136,14 @@ pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
         // Fast path: most writes change the content, so the managers need not be decoded.
         return;
     }
-    let mut restored = managers::read(new);
-    for (identity, entry) in &managers::read(live) {
+    let mut restored = managers::read_managed_fields(new);
+    for (identity, entry) in &managers::read_managed_fields(live) {
         if let Some(mine) = restored.get_mut(identity) {
             mine.time = entry.time;
         }
     }
     let mut candidate = new.clone();
-    managers::write(&mut candidate, &restored);
+    managers::write_managed_fields(&mut candidate, &restored);
     if compare::json_equal(live, &candidate) {
         *new = candidate;
     }
@@ -151,21 +152,22 @@ pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
 /// Whether `manager` owns the field at `path`, for example `["spec", "replicas"]`.
 #[must_use]
 pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
-    managers::read(object).iter().any(|(identity, entry)| {
-        identity.manager == manager && entry.set.contains(&path::Path::from_fields(path).0)
+    managers::read_managed_fields(object).iter().any(|(identity, entry)| {
+        identity.manager == manager
+            && entry.set.contains(&path::ManagedFieldPath::from_fields(path).0)
     })
 }
 
 /// Returns the `managedFields` that an update is applied to: those that the client sent in `new`, or else the old ones.
 fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
-    let live = || old.map(managers::read).unwrap_or_default();
+    let live = || old.map(managers::read_managed_fields).unwrap_or_default();
     if !manager.subresource.is_empty() {
         return live();
     }
-    if managers::resets_managed_fields(new) {
+    if managers::requests_managed_fields_reset(new) {
         return ManagedFields::new();
     }
-    let sent = managers::read(new);
+    let sent = managers::read_managed_fields(new);
     if sent.is_empty() { live() } else { sent }
 }
 
@@ -178,11 +180,11 @@ fn owners_before_first_apply(
 ) -> ManagedFields {
     let earlier = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
     let mut managers = ManagedFields::new();
-    update::record_update(&mut managers, empty, live, &earlier, schema);
+    update::record_update_ownership(&mut managers, empty, live, &earlier, schema);
     managers
 }
 
-fn empty_object(schema: &TypeSchema, like: &Value) -> Value {
+fn zero_object_of_kind(schema: &TypeSchema, like: &Value) -> Value {
     let mut empty = schema.zero.clone();
     for name in ["apiVersion", "kind"] {
         if let (Some(value), Some(object)) = (like.get(name), empty.as_object_mut()) {
@@ -203,7 +205,7 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
 }
 
 /// Removes the fields that no manager can own, such as `kind` and `metadata.uid`, from the entry of the manager `id`.
-fn strip_metadata(managers: &mut ManagedFields, id: &ManagerId) {
+fn strip_unownable_fields(managers: &mut ManagedFields, id: &ManagerId) {
     let Some(entry) = managers.get_mut(id) else {
         return;
     };
@@ -220,7 +222,7 @@ fn strip_metadata(managers: &mut ManagedFields, id: &ManagerId) {
     ];
     let mut stripped = FieldSet::from_paths([&["apiVersion"][..], &["kind"], &["metadata"]]);
     for field in metadata {
-        stripped.insert(&path::Path::from_fields(&["metadata", field]).0);
+        stripped.insert(&path::ManagedFieldPath::from_fields(&["metadata", field]).0);
     }
     entry.set = entry.set.difference(&stripped);
     if entry.set.is_empty() {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     field_set::FieldSet,
-    items::{TraversalKind, identify_items, traversal_kind},
+    items::{TraversalKind, items_with_path_elements, traversal_kind},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
@@ -14,26 +14,26 @@ use crate::schema::types::TypeNode;
 /// Returns the field paths that a manager would own by applying `value`.
 pub(super) fn owned_fields(value: &Value, node: &TypeNode) -> FieldSet {
     let mut set = FieldSet::default();
-    collect_value(value, node, &mut set);
+    collect_owned_fields(value, node, &mut set);
     set.member = false;
     set
 }
 
-fn collect_value(value: &Value, node: &TypeNode, set: &mut FieldSet) {
+fn collect_owned_fields(value: &Value, node: &TypeNode, set: &mut FieldSet) {
     match traversal_kind(node, Some(value)) {
         TraversalKind::Leaf => set.member = true,
-        TraversalKind::Map => collect_map(value, node, set),
-        TraversalKind::List => collect_list(value, node, set),
+        TraversalKind::Map => collect_owned_map_fields(value, node, set),
+        TraversalKind::List => collect_owned_list_items(value, node, set),
     }
 }
 
-fn collect_map(value: &Value, node: &TypeNode, set: &mut FieldSet) {
+fn collect_owned_map_fields(value: &Value, node: &TypeNode, set: &mut FieldSet) {
     for (name, value) in value.as_object().into_iter().flatten() {
-        let Some(below) = node.field(name) else {
+        let Some(below) = node.field_type(name) else {
             continue;
         };
         let mut child = FieldSet::default();
-        collect_value(value, below, &mut child);
+        collect_owned_fields(value, below, &mut child);
         let empty = value.is_null() || value.as_object().is_some_and(serde_json::Map::is_empty);
         child.member |= empty || !node.declares_field(name);
         if !child.is_empty() {
@@ -42,14 +42,14 @@ fn collect_map(value: &Value, node: &TypeNode, set: &mut FieldSet) {
     }
 }
 
-fn collect_list(value: &Value, node: &TypeNode, set: &mut FieldSet) {
+fn collect_owned_list_items(value: &Value, node: &TypeNode, set: &mut FieldSet) {
     // Unidentifiable items cannot be owned. An applied object with such items was rejected earlier.
-    let items = identify_items(node, Some(value)).unwrap_or_default();
+    let items = items_with_path_elements(node, Some(value)).unwrap_or_default();
     for (i, (element, item)) in items.iter().enumerate() {
         let twin = |(j, (other, _)): (usize, &(PathElement, &Value))| i != j && element == other;
         let mut child = FieldSet::default();
         if !items.iter().enumerate().any(twin) {
-            collect_value(item, node.item(), &mut child);
+            collect_owned_fields(item, node.list_item_type(), &mut child);
         }
         child.member = true;
         set.children.insert(element.clone(), child);

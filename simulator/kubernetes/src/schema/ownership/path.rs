@@ -10,19 +10,19 @@ use serde_json::Value;
 pub(super) enum PathElement {
     Field(String),
     /// Selects an item of a keyed list by its key fields, sorted by name.
-    Key(Vec<(String, KeyValue)>),
+    Key(Vec<(String, ListItemKey)>),
     /// Selects an item of a set by its value.
-    Value(KeyValue),
+    Value(ListItemKey),
     /// Selects a list item by index. API servers do not write this form, but old entries may contain it.
     Index(i64),
 }
 
 /// A JSON value that identifies a list item. Wrapped to implement `Ord`, so that it can be a key in a sorted map.
 #[derive(Clone, Debug)]
-pub(super) struct KeyValue(pub(super) Value);
+pub(super) struct ListItemKey(pub(super) Value);
 
-impl KeyValue {
-    fn type_rank(&self) -> u8 {
+impl ListItemKey {
+    fn json_type_sort_order(&self) -> u8 {
         match &self.0 {
             Value::Number(_) => 0,
             Value::String(_) => 1,
@@ -34,7 +34,7 @@ impl KeyValue {
     }
 }
 
-impl Ord for KeyValue {
+impl Ord for ListItemKey {
     fn cmp(&self, other: &Self) -> Ordering {
         match (&self.0, &other.0) {
             (Value::Number(a), Value::Number(b)) => match (a.as_i64(), b.as_i64()) {
@@ -43,24 +43,25 @@ impl Ord for KeyValue {
             },
             (Value::String(a), Value::String(b)) => a.cmp(b),
             (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
-            (a, b) => (self.type_rank(), a.to_string()).cmp(&(other.type_rank(), b.to_string())),
+            (a, b) => (self.json_type_sort_order(), a.to_string())
+                .cmp(&(other.json_type_sort_order(), b.to_string())),
         }
     }
 }
 
-impl PartialOrd for KeyValue {
+impl PartialOrd for ListItemKey {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for KeyValue {
+impl PartialEq for ListItemKey {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other) == Ordering::Equal
     }
 }
 
-impl Eq for KeyValue {}
+impl Eq for ListItemKey {}
 
 impl fmt::Display for PathElement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -68,28 +69,28 @@ impl fmt::Display for PathElement {
             Self::Field(name) => write!(f, ".{name}"),
             Self::Key(fields) => {
                 f.write_str("[")?;
-                for (i, (name, KeyValue(value))) in fields.iter().enumerate() {
+                for (i, (name, ListItemKey(value))) in fields.iter().enumerate() {
                     let comma = if i == 0 { "" } else { "," };
                     write!(f, "{comma}{name}={value}")?;
                 }
                 f.write_str("]")
             }
-            Self::Value(KeyValue(value)) => write!(f, "[={value}]"),
+            Self::Value(ListItemKey(value)) => write!(f, "[={value}]"),
             Self::Index(index) => write!(f, "[{index}]"),
         }
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Path(pub(super) Vec<PathElement>);
+pub(super) struct ManagedFieldPath(pub(super) Vec<PathElement>);
 
-impl fmt::Display for Path {
+impl fmt::Display for ManagedFieldPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|element| element.fmt(f))
     }
 }
 
-impl Path {
+impl ManagedFieldPath {
     pub(super) fn child(&self, element: PathElement) -> Self {
         Self(self.0.iter().cloned().chain([element]).collect())
     }

@@ -15,12 +15,12 @@ use super::{
     field_set::FieldSet,
     fields_v1, managers,
     owned_fields::owned_fields,
-    path::{KeyValue, PathElement},
+    path::{ListItemKey, PathElement},
     track_update,
 };
 use crate::schema::types::TypeSchema;
 
-fn schema() -> TypeSchema {
+fn test_schema() -> TypeSchema {
     TypeSchema::from_crd(&json!({"type": "object", "properties": {"spec": {
         "type": "object",
         "properties": {
@@ -47,7 +47,7 @@ fn schema() -> TypeSchema {
     }}}))
 }
 
-fn manager(name: &str) -> Manager {
+fn test_manager(name: &str) -> Manager {
     Manager {
         name: name.to_owned(),
         subresource: String::new(),
@@ -60,7 +60,7 @@ fn any_labels(keys: &'static [&'static str]) -> impl Strategy<Value = Value> {
     btree_map(select(keys), select(vec!["v", "w"]), 1..3).prop_map(|map| json!(map))
 }
 
-fn any_item(names: &'static [&'static str]) -> impl Strategy<Value = (String, Value)> {
+fn any_keyed_list_item(names: &'static [&'static str]) -> impl Strategy<Value = (String, Value)> {
     let value = option::of(0..3_i64);
     (select(names), value, option::of(any_labels(names))).prop_map(|(name, value, tags)| {
         let mut item = json!({"name": name});
@@ -83,7 +83,7 @@ fn config_with_names(names: &'static [&'static str], single: bool) -> impl Strat
     let lists = (
         option::of(any_labels(names)),
         option::of(btree_set(select(names), 1..3)),
-        option::of(vec(any_item(names), 1..3)),
+        option::of(vec(any_keyed_list_item(names), 1..3)),
     );
     (scalars, lists).prop_map(move |((size, whole, deep), (labels, set, items))| {
         let mut spec = Value::Object(Map::new());
@@ -116,11 +116,11 @@ fn any_config() -> impl Strategy<Value = Value> {
 }
 
 fn force_apply(live: Option<&Value>, config: &Value, name: &str) -> Value {
-    apply(live, config, &manager(name), true, &schema()).unwrap()
+    apply(live, config, &test_manager(name), true, &test_schema()).unwrap()
 }
 
 /// Returns the object with sorted lists and without `managedFields`, for comparison.
-fn normalized(object: &Value) -> Value {
+fn normalize_for_comparison(object: &Value) -> Value {
     let mut object = object.clone();
     object["metadata"].as_object_mut().unwrap().remove("managedFields");
     if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
@@ -134,14 +134,14 @@ fn normalized(object: &Value) -> Value {
 }
 
 fn fields_owned_by(object: &Value, name: &str) -> FieldSet {
-    let mut managers = managers::read(object).into_iter();
+    let mut managers = managers::read_managed_fields(object).into_iter();
     let entry = managers.find(|(identity, _)| identity.manager == name);
     entry.map(|(_, entry)| entry.set).unwrap_or_default()
 }
 
 fn spec_fields(object: &Value) -> FieldSet {
     let ignored = FieldSet::from_paths([&["apiVersion"][..], &["kind"], &["metadata"]]);
-    owned_fields(object, &schema().root).recursive_difference(&ignored)
+    owned_fields(object, &test_schema().root).recursive_difference(&ignored)
 }
 
 proptest! {
@@ -156,7 +156,7 @@ proptest! {
     fn applied_fields_are_present_and_owned(first in any_config(), second in any_config()) {
         let live = force_apply(None, &first, "other");
         let live = force_apply(Some(&live), &second, "me");
-        let changes = compare(&second, &live, &schema().root);
+        let changes = compare(&second, &live, &test_schema().root);
         prop_assert!(changes.modified.is_empty(), "{:?}", changes.modified);
         prop_assert!(changes.removed.is_empty(), "{:?}", changes.removed);
         prop_assert_eq!(fields_owned_by(&live, "me"), spec_fields(&second));
@@ -167,7 +167,7 @@ proptest! {
         let live = force_apply(None, &mine, "me");
         let live = force_apply(Some(&live), &theirs, "other");
         let live = force_apply(Some(&live), &empty_config(), "me");
-        prop_assert_eq!(normalized(&live), normalized(&theirs));
+        prop_assert_eq!(normalize_for_comparison(&live), normalize_for_comparison(&theirs));
         prop_assert_eq!(fields_owned_by(&live, "me"), FieldSet::default());
     }
 
@@ -177,19 +177,19 @@ proptest! {
         b in config_with_names(&["c", "d"], false),
     ) {
         let apply = |live: Option<&Value>, config: &Value, name: &str| {
-            apply(live, config, &manager(name), false, &schema())
+            apply(live, config, &test_manager(name), false, &test_schema())
         };
         let ab = apply(Some(&apply(None, &a, "a").unwrap()), &b, "b").unwrap();
         let ba = apply(Some(&apply(None, &b, "b").unwrap()), &a, "a").unwrap();
-        prop_assert_eq!(normalized(&ab), normalized(&ba));
-        prop_assert_eq!(managers::read(&ab), managers::read(&ba));
+        prop_assert_eq!(normalize_for_comparison(&ab), normalize_for_comparison(&ba));
+        prop_assert_eq!(managers::read_managed_fields(&ab), managers::read_managed_fields(&ba));
     }
 
     #[test]
     fn conflicts_occur_only_when_an_owned_field_changes(a in any_config(), b in any_config()) {
         let live = force_apply(None, &a, "a");
-        let result = apply(Some(&live), &b, &manager("b"), false, &schema());
-        let disputed = compare(&live, &force_apply(Some(&live), &b, "b"), &schema().root).modified;
+        let result = apply(Some(&live), &b, &test_manager("b"), false, &test_schema());
+        let disputed = compare(&live, &force_apply(Some(&live), &b, "b"), &test_schema().root).modified;
         let owned = fields_owned_by(&live, "a").intersection(&disputed);
         prop_assert_eq!(result.is_ok(), owned.is_empty());
     }
@@ -201,12 +201,12 @@ proptest! {
         prop_assume!(!fields_owned_by(&live, "applier").is_empty());
         let mut changed = new.clone();
         changed["metadata"]["managedFields"] = live["metadata"]["managedFields"].clone();
-        let after = track_update(Some(&live), &changed, &manager("updater"), &schema());
-        let change = compare(&old, &new, &schema().root);
-        prop_assert_eq!(fields_owned_by(&after, "updater"), change.changed());
+        let after = track_update(Some(&live), &changed, &test_manager("updater"), &test_schema());
+        let change = compare(&old, &new, &test_schema().root);
+        prop_assert_eq!(fields_owned_by(&after, "updater"), change.added_or_modified());
         let applier = fields_owned_by(&after, "applier");
-        prop_assert!(applier.intersection(&change.changed().union(&change.removed)).is_empty());
-        let kept = fields_owned_by(&live, "applier").difference(&change.changed());
+        prop_assert!(applier.intersection(&change.added_or_modified().union(&change.removed)).is_empty());
+        let kept = fields_owned_by(&live, "applier").difference(&change.added_or_modified());
         prop_assert_eq!(applier, kept.difference(&change.removed));
     }
 
@@ -231,10 +231,10 @@ fn any_path_element() -> impl Strategy<Value = PathElement> {
     prop_oneof![
         name.clone().prop_map(|name| PathElement::Field(name.to_owned())),
         (name, 0..3_i64).prop_map(|(name, port)| PathElement::Key(vec![
-            ("name".to_owned(), KeyValue(name.into())),
-            ("port".to_owned(), KeyValue(port.into())),
+            ("name".to_owned(), ListItemKey(name.into())),
+            ("port".to_owned(), ListItemKey(port.into())),
         ])),
-        (0..3_i64).prop_map(|value| PathElement::Value(KeyValue(value.into()))),
+        (0..3_i64).prop_map(|value| PathElement::Value(ListItemKey(value.into()))),
     ]
 }
 

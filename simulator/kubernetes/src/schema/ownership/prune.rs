@@ -8,12 +8,12 @@ use super::{
     field_set::FieldSet,
     managers::{ManagedFields, ManagerId},
     owned_fields::owned_fields,
-    remove::remove,
+    remove::remove_field_set,
 };
 use crate::schema::types::TypeNode;
 
 /// Deletes from `merged` the `previous` fields that the manager `me` no longer applies and no other manager owns.
-pub(super) fn prune(
+pub(super) fn prune_unapplied_fields(
     merged: &Value,
     previous: &FieldSet,
     me: &ManagerId,
@@ -34,10 +34,11 @@ pub(super) fn prune(
 
     // Removing a field also removes nested fields that other managers own. So each removal starts again from the merged
     // object, until the set names exactly the fields to remove.
-    let cut = remove(merged, &previous, node);
+    let cut = remove_field_set(merged, &previous, node);
     let left = owned_fields(&cut, node).with_parent_fields(node);
-    let with_claimed = remove(merged, &everything.difference(&left.union(&claimed)), node);
+    let with_claimed =
+        remove_field_set(merged, &everything.difference(&left.union(&claimed)), node);
     let left = owned_fields(&with_claimed, node).with_parent_fields(node);
     let gone = everything.difference(&left).intersection(&previous);
-    remove(merged, &gone, node)
+    remove_field_set(merged, &gone, node)
 }

@@ -6,14 +6,14 @@ use serde_json::{Map, Value};
 
 use super::{
     field_set::FieldSet,
-    items::{TraversalKind, identify_items, traversal_kind},
+    items::{TraversalKind, items_with_path_elements, traversal_kind},
     path::PathElement,
 };
 use crate::schema::types::TypeNode;
 
-pub(super) fn remove(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+pub(super) fn remove_field_set(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     match traversal_kind(node, Some(value)) {
-        TraversalKind::Map => remove_fields(value, gone, node),
+        TraversalKind::Map => remove_map_fields(value, gone, node),
         TraversalKind::List => remove_items(value, gone, node),
         // Removing part of an atomic value removes all of it. Scalars have no parts.
         TraversalKind::Leaf if value.is_object() || value.is_array() => Value::Null,
@@ -21,21 +21,22 @@ pub(super) fn remove(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     }
 }
 
-fn remove_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+fn remove_map_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     let mut kept = Map::new();
     for (name, value) in value.as_object().into_iter().flatten() {
-        let value = match (gone.children.get(&PathElement::Field(name.clone())), node.field(name)) {
-            (Some(below), _) if below.member => continue,
-            (Some(below), Some(node)) => remove(value, below, node),
-            _ => value.clone(),
-        };
+        let value =
+            match (gone.children.get(&PathElement::Field(name.clone())), node.field_type(name)) {
+                (Some(below), _) if below.member => continue,
+                (Some(below), Some(node)) => remove_field_set(value, below, node),
+                _ => value.clone(),
+            };
         kept.insert(name.clone(), value);
     }
     if kept.is_empty() { Value::Null } else { Value::Object(kept) }
 }
 
 fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
-    let Ok(items) = identify_items(node, Some(value)) else {
+    let Ok(items) = items_with_path_elements(node, Some(value)) else {
         return value.clone();
     };
     let kept: Vec<Value> = items
@@ -43,7 +44,7 @@ fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
         .filter_map(|(element, item)| match gone.children.get(&element) {
             None => Some(item.clone()),
             Some(below) if below.member => None,
-            Some(below) => Some(remove(item, below, node.item())),
+            Some(below) => Some(remove_field_set(item, below, node.list_item_type())),
         })
         .collect();
     if kept.is_empty() { Value::Null } else { Value::Array(kept) }

@@ -12,29 +12,29 @@ use serde_json::Value;
 use super::{
     field_set::FieldSet,
     managers::{self, ManagedFields, ManagedFieldsEntry, ManagerId},
-    path::Path,
+    path::ManagedFieldPath,
 };
 
 const SCALE_API_VERSION: &str = "autoscaling/v1";
 const SCALE_REPLICAS_PATH: &[&str] = &["spec", "replicas"];
 
 /// Carries the ownership of the replicas field between an object and its `Scale` subresource during one write.
-pub struct ScaleOwners<'a> {
+pub struct ScaleFieldOwnership<'a> {
     known: ManagedFields,
     replicas: &'a [&'a str],
 }
 
-impl<'a> ScaleOwners<'a> {
+impl<'a> ScaleFieldOwnership<'a> {
     /// Reads the managers of `object`, whose replicas field is at the path `replicas`.
     #[must_use]
     pub fn from_object(object: &Value, replicas: &'a [&'a str]) -> Self {
-        Self { known: managers::read(object), replicas }
+        Self { known: managers::read_managed_fields(object), replicas }
     }
 
     /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.
     #[must_use]
     pub fn copy_to_scale(&self, mut scale: Value) -> Value {
-        let path = Path::from_fields(self.replicas);
+        let path = ManagedFieldPath::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
         let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {
             let entry = ManagedFieldsEntry {
@@ -44,13 +44,13 @@ impl<'a> ScaleOwners<'a> {
             };
             (identity.clone().with_api_version(SCALE_API_VERSION), entry)
         };
-        managers::write(&mut scale, &owners.map(in_scale).collect());
+        managers::write_managed_fields(&mut scale, &owners.map(in_scale).collect());
         scale
     }
 
     /// Updates the owners of `object`'s replicas field to match `scale`, after a write to the `Scale` subresource.
     pub fn copy_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
-        let owners = managers::read(scale);
+        let owners = managers::read_managed_fields(scale);
         let replicas = FieldSet::from_paths([self.replicas]);
         let mut entries = Vec::new();
         for (identity, entry) in &self.known {
@@ -62,7 +62,7 @@ impl<'a> ScaleOwners<'a> {
                 entries.push((identity.clone(), entry));
             }
         }
-        let in_scale = Path::from_fields(SCALE_REPLICAS_PATH);
+        let in_scale = ManagedFieldPath::from_fields(SCALE_REPLICAS_PATH);
         let new = owners.into_iter().filter(|(owner, entry)| {
             !self.known.contains_key(owner) && entry.set.contains(&in_scale.0)
         });

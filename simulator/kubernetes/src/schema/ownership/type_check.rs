@@ -7,21 +7,21 @@ use serde_json::Value;
 
 use super::{
     conflict::TypeMismatch,
-    items::{TraversalKind, identify_items, traversal_kind},
-    path::{Path, PathElement},
+    items::{TraversalKind, items_with_path_elements, traversal_kind},
+    path::{ManagedFieldPath, PathElement},
 };
 use crate::schema::{
     go_format::go_format,
-    types::{Scalar, Shape, TypeNode},
+    types::{MergeShape, Scalar, TypeNode},
 };
 
 pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMismatch> {
     let mut errors = Vec::new();
-    check_value(applied, node, &Path::default(), &mut errors);
+    check_value(applied, node, &ManagedFieldPath::default(), &mut errors);
     if errors.is_empty() { Ok(()) } else { Err(TypeMismatch(errors)) }
 }
 
-fn check_value(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
+fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
     match traversal_kind(node, Some(value)) {
         TraversalKind::Leaf => check_scalar(value, node, path, errors),
         TraversalKind::Map => check_fields(value, node, path, errors),
@@ -29,8 +29,8 @@ fn check_value(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<Str
     }
 }
 
-fn check_scalar(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
-    if let Shape::Scalar(scalar) = &node.shape {
+fn check_scalar(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
+    if let MergeShape::Scalar(scalar) = &node.shape {
         errors.extend(scalar.type_error(value).map(|problem| format!("{path}: {problem}")));
     }
 }
@@ -42,7 +42,7 @@ impl Scalar {
         match self {
             _ if value.is_null() => None,
             Self::Numeric if !value.is_number() => {
-                Some(format!("expected numeric (int or float), got {}", go_type(value)))
+                Some(format!("expected numeric (int or float), got {}", go_type_name(value)))
             }
             Self::String if !value.is_string() => {
                 Some(format!("expected string, got &value.valueUnstructured{{Value:{}}}", plain()))
@@ -55,7 +55,7 @@ impl Scalar {
     }
 }
 
-fn go_type(value: &Value) -> &'static str {
+fn go_type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",
         Value::Bool(_) => "bool",
@@ -67,24 +67,24 @@ fn go_type(value: &Value) -> &'static str {
     }
 }
 
-fn check_fields(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
+fn check_fields(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
     let Some(fields) = value.as_object() else {
         return push_type_error("map", value, path, errors);
     };
     for (name, value) in fields {
         let path = path.child(PathElement::Field(name.clone()));
-        match node.field(name) {
+        match node.field_type(name) {
             Some(node) => check_value(value, node, &path, errors),
             None => errors.push(format!("{path}: field not declared in schema")),
         }
     }
 }
 
-fn check_items(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<String>) {
+fn check_items(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
     if !value.is_array() {
         return push_type_error("list", value, path, errors);
     }
-    let items = match identify_items(node, Some(value)) {
+    let items = match items_with_path_elements(node, Some(value)) {
         Ok(items) => items,
         Err(problems) => {
             errors.extend(problems.iter().map(|problem| format!("{path}: {problem}")));
@@ -95,11 +95,11 @@ fn check_items(value: &Value, node: &TypeNode, path: &Path, errors: &mut Vec<Str
         if items[..i].iter().any(|(other, _)| other == element) {
             errors.push(format!("{path}: duplicate entries for key {element}"));
         }
-        check_value(item, node.item(), &path.child(element.clone()), errors);
+        check_value(item, node.list_item_type(), &path.child(element.clone()), errors);
     }
 }
 
-fn push_type_error(what: &str, value: &Value, path: &Path, errors: &mut Vec<String>) {
+fn push_type_error(what: &str, value: &Value, path: &ManagedFieldPath, errors: &mut Vec<String>) {
     if !value.is_null() {
         errors.push(format!("{path}: expected {what}, got &{{{}}}", go_format(value)));
     }

@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use super::{
     Manager,
-    compare::{Comparison, compare},
+    compare::{FieldDiff, compare},
     conflict::Conflict,
     field_set::FieldSet,
     ignored_fields,
-    managers::{ManagedFields, ManagedFieldsEntry, ManagerId, Operation},
-    strip_metadata,
+    managers::{ManagedFields, ManagedFieldsEntry, ManagerId, ManagerOperation},
+    strip_unownable_fields,
 };
 use crate::schema::types::TypeSchema;
 
@@ -22,13 +22,13 @@ use crate::schema::types::TypeSchema;
 /// # Errors
 ///
 /// If another manager owns a changed field and `force` is not set, returns the conflicts and changes nothing.
-pub(super) fn take_ownership(
+pub(super) fn take_fields_from_other_managers(
     managers: &mut ManagedFields,
     me: &ManagerId,
-    change: &Comparison,
+    change: &FieldDiff,
     force: bool,
 ) -> Result<(), Vec<Conflict>> {
-    let changed = change.changed();
+    let changed = change.added_or_modified();
     let mut conflicts = Vec::new();
     for (identity, entry) in managers.iter().filter(|(identity, _)| *identity != me) {
         let disputed = entry.set.intersection(&changed).paths();
@@ -46,7 +46,7 @@ pub(super) fn take_ownership(
     Ok(())
 }
 
-pub(super) fn record_update(
+pub(super) fn record_update_ownership(
     managers: &mut ManagedFields,
     old: &Value,
     new: &Value,
@@ -54,25 +54,25 @@ pub(super) fn record_update(
     schema: &TypeSchema,
 ) {
     let ignored = ignored_fields(manager, schema);
-    let change = compare(old, new, &schema.root).without(&ignored);
+    let change = compare(old, new, &schema.root).excluding_fields(&ignored);
     // Use a temporary identity, so that the operation takes fields from every existing entry, including this manager's.
     // It is merged into the manager's entry at the end.
     let operation =
-        ManagerId { manager: String::new(), ..ManagerId::new(manager, Operation::Update) };
+        ManagerId { manager: String::new(), ..ManagerId::new(manager, ManagerOperation::Update) };
     // Cannot fail, as it is forced.
-    let _ = take_ownership(managers, &operation, &change, true);
-    let set = change.changed().recursive_difference(&ignored);
+    let _ = take_fields_from_other_managers(managers, &operation, &change, true);
+    let set = change.added_or_modified().recursive_difference(&ignored);
     let entry = ManagedFieldsEntry {
         set,
         api_version: manager.api_version.clone(),
         time: Some(manager.time),
     };
     managers.insert(operation.clone(), entry);
-    strip_metadata(managers, &operation);
+    strip_unownable_fields(managers, &operation);
     let Some(mut entry) = managers.remove(&operation).filter(|entry| !entry.set.is_empty()) else {
         return;
     };
-    let me = ManagerId::new(manager, Operation::Update);
+    let me = ManagerId::new(manager, ManagerOperation::Update);
     if let Some(previous) = managers.get(&me) {
         entry.set = entry.set.union(&previous.set);
     }
@@ -86,7 +86,7 @@ const MAX_UPDATE_MANAGERS: usize = 10;
 pub(super) fn cap_update_managers(managers: &mut ManagedFields) {
     let mut updaters: Vec<_> = managers
         .iter()
-        .filter(|(identity, _)| identity.operation == Operation::Update)
+        .filter(|(identity, _)| identity.operation == ManagerOperation::Update)
         .map(|(identity, entry)| (entry.time.map_or(0, |t| t.as_second()), identity.clone()))
         .collect();
     updaters.sort();

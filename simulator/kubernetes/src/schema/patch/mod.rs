@@ -26,7 +26,8 @@ pub enum PatchError {
 }
 
 /// The real API server's generic message for any failed JSON patch.
-const REJECTED_MESSAGE: &str = "the server rejected our request due to an error in our request";
+const JSON_PATCH_FAILED_MESSAGE: &str =
+    "the server rejected our request due to an error in our request";
 
 /// Applies a JSON patch.
 ///
@@ -38,7 +39,7 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
                    []handlers.jsonPatchOp";
         return Err(PatchError::Malformed(why.to_owned()));
     }
-    let rejected = || PatchError::Unprocessable(REJECTED_MESSAGE.to_owned());
+    let rejected = || PatchError::Unprocessable(JSON_PATCH_FAILED_MESSAGE.to_owned());
     let patch: json_patch::Patch = serde_json::from_value(patch.clone()).map_err(|_| rejected())?;
     let mut patched = live.clone();
     for operation in patch.0 {

@@ -8,14 +8,14 @@ mod order;
 
 use serde_json::{Map, Value};
 
-use self::order::{check_order, reorder};
+use self::order::{check_set_element_order, order_merged_items};
 use super::PatchError;
 use crate::schema::{
     go_format::go_format,
     types::{PatchStrategy, TypeNode, TypeSchema},
 };
 
-type Fields = Map<String, Value>;
+type JsonObject = Map<String, Value>;
 
 const PATCH_DIRECTIVE: &str = "$patch";
 const RETAIN_KEYS_DIRECTIVE: &str = "$retainKeys";
@@ -32,31 +32,31 @@ pub fn strategic_merge_patch(
     schema: &TypeSchema,
 ) -> Result<Value, PatchError> {
     let (Some(live), Some(patch)) = (live.as_object(), patch.as_object()) else {
-        return merge_error("a strategic merge patch and its object must be maps");
+        return unmergeable_error("a strategic merge patch and its object must be maps");
     };
     merge_map(live, patch, &schema.root, &schema.root.patch).map(Value::Object)
 }
 
-fn merge_error<T>(why: impl Into<String>) -> Result<T, PatchError> {
+fn unmergeable_error<T>(why: impl Into<String>) -> Result<T, PatchError> {
     Err(PatchError::Unmergeable(why.into()))
 }
 
-fn unknown_directive_message(directive: &str, patch: &Fields) -> String {
+fn unknown_directive_message(directive: &str, patch: &JsonObject) -> String {
     let patch = go_format(&Value::Object(patch.clone()));
     format!("unknown patch type: {directive} in map: {patch}")
 }
 
 fn merge_map(
-    live: &Fields,
-    patch: &Fields,
+    live: &JsonObject,
+    patch: &JsonObject,
     node: &TypeNode,
     strategy: &PatchStrategy,
-) -> Result<Fields, PatchError> {
+) -> Result<JsonObject, PatchError> {
     match patch.get(PATCH_DIRECTIVE).map(|directive| directive.as_str().unwrap_or_default()) {
         None | Some("merge") => {}
         Some("replace") => return Ok(without_directives(patch)),
         Some("delete") => return Ok(Map::new()),
-        Some(other) => return merge_error(unknown_directive_message(other, patch)),
+        Some(other) => return unmergeable_error(unknown_directive_message(other, patch)),
     }
     let mut merged = apply_retain_keys(live, patch, strategy)?;
     for (name, value) in patch {
@@ -79,15 +79,15 @@ fn merge_map(
 
 /// Returns the live fields that `$retainKeys` keeps. Fails if the patch sets an unlisted field.
 fn apply_retain_keys(
-    live: &Fields,
-    patch: &Fields,
+    live: &JsonObject,
+    patch: &JsonObject,
     strategy: &PatchStrategy,
-) -> Result<Fields, PatchError> {
+) -> Result<JsonObject, PatchError> {
     let Some(keys) = patch.get(RETAIN_KEYS_DIRECTIVE) else {
         return Ok(live.clone());
     };
     let Some(keys) = keys.as_array() else {
-        return merge_error("invalid patch format of retain keys");
+        return unmergeable_error("invalid patch format of retain keys");
     };
     if !strategy.retain_keys {
         return Ok(live.clone());
@@ -97,14 +97,14 @@ fn apply_retain_keys(
         !name.starts_with('$') && !value.is_null() && !listed(name)
     };
     if patch.iter().any(set) {
-        return merge_error("patch fields not present in all retain keys");
+        return unmergeable_error("patch fields not present in all retain keys");
     }
     let kept = live.iter().filter(|(name, _)| listed(name));
     Ok(kept.map(|(name, value)| (name.clone(), value.clone())).collect())
 }
 
 fn merge_field(
-    merged: &mut Fields,
+    merged: &mut JsonObject,
     name: &str,
     patch: &Value,
     order: Option<&Value>,
@@ -114,8 +114,8 @@ fn merge_field(
         merged.remove(name);
         return Ok(());
     }
-    let open = TypeNode::open();
-    let below = node.field(name).unwrap_or(&open);
+    let open = TypeNode::schemaless();
+    let below = node.field_type(name).unwrap_or(&open);
     let strategy = &below.patch;
     let value = match (merged.get(name), patch) {
         (Some(Value::Object(_)), Value::Object(patch)) if strategy.replace => {
@@ -148,14 +148,14 @@ fn merge_list(
     node: &TypeNode,
 ) -> Result<Vec<Value>, PatchError> {
     if let (Some(order), Some(key)) = (order.and_then(Value::as_array), &node.patch.merge_key) {
-        check_order(patch, order, key)?;
+        check_set_element_order(patch, order, key)?;
     }
     match node.patch.merge_key.as_deref() {
         None => Ok(patch.to_vec()),
         Some("") => {
             let new = patch.iter().filter(|item| !live.contains(item));
             let merged = live.iter().chain(new).cloned().collect();
-            Ok(reorder(merged, live, patch, order, ""))
+            Ok(order_merged_items(merged, live, patch, order, ""))
         }
         Some(key) => merge_items(live, patch, order, key, node),
     }
@@ -177,47 +177,49 @@ fn merge_items(
     let mut merged = live.to_vec();
     for item in patch {
         let Some(fields) = item.as_object() else {
-            return merge_error("expected a map in a list that is merged by key");
+            return unmergeable_error("expected a map in a list that is merged by key");
         };
         let Some(value) = fields.get(key) else {
             let item = go_format(item);
-            return merge_error(format!("map: {item} does not contain declared merge key: {key}"));
+            return unmergeable_error(format!(
+                "map: {item} does not contain declared merge key: {key}"
+            ));
         };
         let position = merged.iter().position(|other| other.get(key) == Some(value));
         match (fields.get(PATCH_DIRECTIVE).and_then(Value::as_str), position) {
             (Some("delete"), _) => merged.retain(|other| other.get(key) != Some(value)),
             (None | Some("merge"), Some(at)) => {
                 let live = merged[at].as_object().cloned().unwrap_or_default();
-                let item = merge_map(&live, fields, node.item(), &node.patch)?;
+                let item = merge_map(&live, fields, node.list_item_type(), &node.patch)?;
                 merged[at] = Value::Object(item);
             }
             (None | Some("merge"), None) => {
                 let strategy = PatchStrategy::default();
-                let item = merge_map(&Map::new(), fields, node.item(), &strategy)?;
+                let item = merge_map(&Map::new(), fields, node.list_item_type(), &strategy)?;
                 merged.push(Value::Object(item));
             }
-            (Some(other), _) => return merge_error(unknown_directive_message(other, fields)),
+            (Some(other), _) => return unmergeable_error(unknown_directive_message(other, fields)),
         }
     }
-    Ok(reorder(merged, live, &without("delete"), order, key))
+    Ok(order_merged_items(merged, live, &without("delete"), order, key))
 }
 
-fn reorder_field(merged: &mut Fields, field: &str, order: &Value, node: &TypeNode) {
-    let key = node.field(field).and_then(|node| node.patch.merge_key.as_deref());
+fn reorder_field(merged: &mut JsonObject, field: &str, order: &Value, node: &TypeNode) {
+    let key = node.field_type(field).and_then(|node| node.patch.merge_key.as_deref());
     if let (Some(Value::Array(items)), Some(key)) = (merged.get_mut(field), key) {
         let live = items.clone();
-        *items = reorder(std::mem::take(items), &live, &[], Some(order), key);
+        *items = order_merged_items(std::mem::take(items), &live, &[], Some(order), key);
     }
 }
 
-fn delete_from_list(merged: &mut Fields, field: &str, gone: &Value) {
+fn delete_from_list(merged: &mut JsonObject, field: &str, gone: &Value) {
     let gone = gone.as_array().map_or(&[][..], Vec::as_slice);
     if let Some(Value::Array(items)) = merged.get_mut(field) {
         items.retain(|item| !gone.contains(item));
     }
 }
 
-fn without_directives(patch: &Fields) -> Fields {
+fn without_directives(patch: &JsonObject) -> JsonObject {
     let kept = patch.iter().filter(|(name, _)| !name.starts_with('$'));
     kept.map(|(name, value)| (name.clone(), value.clone())).collect()
 }

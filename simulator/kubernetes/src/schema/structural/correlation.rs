@@ -4,12 +4,12 @@ use serde_json::Value;
 
 use super::schema::{ListType, Schema};
 
-pub(super) fn old_field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Value> {
+pub(super) fn find_old_field<'a>(old: Option<&'a Value>, name: &str) -> Option<&'a Value> {
     old?.as_object()?.get(name)
 }
 
 /// Finds the previous version of `item` in the `old` list, by its key fields. `None` if the list has no keys.
-pub(super) fn old_item<'a>(
+pub(super) fn find_old_list_item<'a>(
     old: Option<&'a Value>,
     item: &Value,
     list: &Schema,

@@ -21,7 +21,7 @@ pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
             }
             for (name, value) in fields {
                 if let Some(below) = schema.field(name) {
-                    replace_null(value, below);
+                    replace_null_with_default(value, below);
                     apply_defaults(value, below);
                 }
             }
@@ -29,7 +29,7 @@ pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
         Value::Array(items) => {
             let Some(below) = &schema.items else { return };
             for item in items {
-                replace_null(item, below);
+                replace_null_with_default(item, below);
                 apply_defaults(item, below);
             }
         }
@@ -37,7 +37,7 @@ pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
     }
 }
 
-fn replace_null(value: &mut Value, schema: &Schema) {
+fn replace_null_with_default(value: &mut Value, schema: &Schema) {
     if let (true, false, Some(default)) = (value.is_null(), schema.nullable, &schema.default) {
         *value = default.clone();
     }

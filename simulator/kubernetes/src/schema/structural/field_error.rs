@@ -46,7 +46,7 @@ impl ErrorKind {
         }
     }
 
-    fn shows_value(self) -> bool {
+    fn message_includes_value(self) -> bool {
         !matches!(self, Self::Required | Self::TooLong | Self::Forbidden)
     }
 }
@@ -81,7 +81,7 @@ impl FieldError {
     }
 
     /// Creates the error that tells the client that CEL rules were skipped because the object has other errors.
-    pub(super) fn rules_not_checked() -> Self {
+    pub(super) fn cel_rules_skipped_error() -> Self {
         let detail = "some validation rules were not checked because the object was invalid; \
                       correct the existing errors to complete validation";
         Self::new(&FieldPath::root(), ErrorKind::Invalid, Value::Null, detail)
@@ -97,7 +97,7 @@ impl FieldError {
     #[must_use]
     pub fn message(&self) -> String {
         let mut message = self.kind.message_prefix().to_owned();
-        if self.kind.shows_value() {
+        if self.kind.message_includes_value() {
             message += &format!(": {}", self.value);
         }
         if !self.detail.is_empty() {

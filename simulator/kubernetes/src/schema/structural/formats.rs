@@ -6,23 +6,23 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Format {
+pub(super) struct StringFormat {
     pub(super) name: &'static str,
     check: fn(&str) -> bool,
 }
 
-const VALIDATED_FORMATS: &[Format] = &[
-    Format { name: "date-time", check: is_date_time },
-    Format { name: "datetime", check: is_date_time },
-    Format { name: "date", check: is_date },
-    Format { name: "duration", check: is_duration },
-    Format { name: "byte", check: is_base64 },
-    Format { name: "password", check: |_| true },
-    Format { name: "uuid", check: is_uuid },
-    Format { name: "ipv4", check: |text| text.parse::<Ipv4Addr>().is_ok() },
-    Format { name: "ipv6", check: |text| text.parse::<Ipv6Addr>().is_ok() },
-    Format { name: "cidr", check: is_cidr },
-    Format { name: "hostname", check: is_host_name },
+const VALIDATED_FORMATS: &[StringFormat] = &[
+    StringFormat { name: "date-time", check: is_date_time },
+    StringFormat { name: "datetime", check: is_date_time },
+    StringFormat { name: "date", check: is_date },
+    StringFormat { name: "duration", check: is_duration },
+    StringFormat { name: "byte", check: is_base64 },
+    StringFormat { name: "password", check: |_| true },
+    StringFormat { name: "uuid", check: is_uuid },
+    StringFormat { name: "ipv4", check: |text| text.parse::<Ipv4Addr>().is_ok() },
+    StringFormat { name: "ipv6", check: |text| text.parse::<Ipv6Addr>().is_ok() },
+    StringFormat { name: "cidr", check: is_cidr },
+    StringFormat { name: "hostname", check: is_host_name },
 ];
 
 const UNMODELLED_FORMATS: &[&str] = &[
@@ -47,14 +47,14 @@ const UNMODELLED_FORMATS: &[&str] = &[
 /// # Errors
 ///
 /// Fails if a real API server validates the format but the simulator does not model it.
-pub(super) fn find_format(name: &str) -> Result<Option<Format>, String> {
+pub(super) fn find_format(name: &str) -> Result<Option<StringFormat>, String> {
     if UNMODELLED_FORMATS.contains(&name.replace('-', "").as_str()) {
         return Err(format!("the format {name:?}"));
     }
     Ok(VALIDATED_FORMATS.iter().find(|format| format.name == name).copied())
 }
 
-impl Format {
+impl StringFormat {
     pub(super) fn accepts(self, text: &str) -> bool {
         (self.check)(text)
     }

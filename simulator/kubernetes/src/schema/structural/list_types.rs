@@ -10,12 +10,16 @@ use super::{
 };
 
 /// Returns an error for each duplicate list item in `value`, recursively.
-pub(super) fn validate(value: &Value, schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
+pub(super) fn check_unique_list_items(
+    value: &Value,
+    schema: &Schema,
+    path: &FieldPath,
+) -> Vec<FieldError> {
     match value {
         Value::Object(fields) => {
             let nested = fields.iter().filter_map(|(name, value)| {
                 let (below, path) = schema.field_with_path(name, path)?;
-                Some(validate(value, below, &path))
+                Some(check_unique_list_items(value, below, &path))
             });
             nested.flatten().collect()
         }
@@ -23,7 +27,10 @@ pub(super) fn validate(value: &Value, schema: &Schema, path: &FieldPath) -> Vec<
             let mut errors = validate_list(items, schema, path);
             if let Some(below) = &schema.items {
                 let items = items.iter().enumerate();
-                errors.extend(items.flat_map(|(i, item)| validate(item, below, &path.index(i))));
+                errors
+                    .extend(items.flat_map(|(i, item)| {
+                        check_unique_list_items(item, below, &path.index(i))
+                    }));
             }
             errors
         }
@@ -34,7 +41,7 @@ pub(super) fn validate(value: &Value, schema: &Schema, path: &FieldPath) -> Vec<
 fn validate_list(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
     match &schema.list {
         ListType::Atomic => Vec::new(),
-        ListType::Set => duplicate_errors(items, path),
+        ListType::Set => duplicate_item_errors(items, path),
         ListType::Map(keys) => {
             let odd = items.iter().position(|item| !item.is_object() && !item.is_null());
             if let Some(i) = odd {
@@ -42,18 +49,18 @@ fn validate_list(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<Fiel
                 let value = items[i].clone();
                 return vec![FieldError::new(&path.index(i), ErrorKind::Invalid, value, detail)];
             }
-            let keys: Vec<Value> = items.iter().map(|item| item_key(item, keys)).collect();
-            duplicate_errors(&keys, path)
+            let keys: Vec<Value> = items.iter().map(|item| item_key_fields(item, keys)).collect();
+            duplicate_item_errors(&keys, path)
         }
     }
 }
 
-fn item_key(item: &Value, keys: &[String]) -> Value {
+fn item_key_fields(item: &Value, keys: &[String]) -> Value {
     let fields = keys.iter().filter_map(|key| Some((key.clone(), item.get(key)?.clone())));
     Value::Object(fields.collect::<Map<_, _>>())
 }
 
-fn duplicate_errors(values: &[Value], path: &FieldPath) -> Vec<FieldError> {
+fn duplicate_item_errors(values: &[Value], path: &FieldPath) -> Vec<FieldError> {
     let second = |i: usize| values[..i].iter().filter(|value| **value == values[i]).count() == 1;
     (0..values.len())
         .filter(|i| second(*i))

@@ -47,7 +47,7 @@ impl StructuralSchema {
 
     /// Removes unknown fields and returns their paths, as they appear in `unknown field "spec.foo"`.
     pub fn prune(&self, object: &mut Value) -> Vec<String> {
-        let mut dropped = object_meta::prune(object, &self.root);
+        let mut dropped = object_meta::prune_all_metadata(object, &self.root);
         dropped.extend(prune::prune(object, &self.root));
         dropped
     }
@@ -59,14 +59,16 @@ impl StructuralSchema {
         let mut errors = values::validate(object, old, &self.root);
         let root = FieldPath::root();
         errors.extend(object_meta::validate_embedded(object, &self.root, &root));
-        if old.is_none_or(|old| list_types::validate(old, &self.root, &root).is_empty()) {
-            errors.extend(list_types::validate(object, &self.root, &root));
+        if old.is_none_or(|old| {
+            list_types::check_unique_list_items(old, &self.root, &root).is_empty()
+        }) {
+            errors.extend(list_types::check_unique_list_items(object, &self.root, &root));
         }
         if rules::has_rules(&self.root) {
             if errors.iter().any(FieldError::blocks_cel_rules) {
-                errors.push(FieldError::rules_not_checked());
+                errors.push(FieldError::cel_rules_skipped_error());
             } else {
-                errors.extend(rules::validate(object, old, &self.root));
+                errors.extend(rules::evaluate_cel_rules(object, old, &self.root));
             }
         }
         errors

@@ -28,7 +28,7 @@ const OBJECT_META_FIELDS: &[&str] = &[
 
 /// Drops unknown fields from the metadata of the object and of those embedded in it, and returns
 /// their paths.
-pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
+pub(super) fn prune_all_metadata(object: &mut Value, root: &Schema) -> Vec<String> {
     let mut pruned = prune_metadata(object, &FieldPath::root());
     prune_embedded(object, root, &FieldPath::root(), &mut pruned);
     pruned

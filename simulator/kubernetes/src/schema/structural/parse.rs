@@ -14,13 +14,13 @@ pub(super) use error::{SchemaPath, SchemaResult};
 
 use self::{
     keywords::KeywordReader,
-    structure::{check_rules, check_structure, reject_forbidden_keywords},
+    structure::{check_cel_rule_fields, check_structure, reject_forbidden_keywords},
 };
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
 /// Where a schema is nested: at the root, under a field or list item, or in `allOf` and similar (constraints only).
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SchemaLevel {
+enum SchemaPosition {
     Root,
     Structure,
     Limits,
@@ -28,17 +28,19 @@ enum SchemaLevel {
 
 pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     let path = SchemaPath::root();
-    let parsed = parse_schema(schema, &path, SchemaLevel::Root)?;
+    let parsed = parse_schema(schema, &path, SchemaPosition::Root)?;
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
-        Some(other) => Err(path.child("type").invalid(other.name(), "must be object at the root")),
-        None => Err(path.child("type").required("must not be empty at the root")),
+        Some(other) => {
+            Err(path.child_field("type").invalid_error(other.name(), "must be object at the root"))
+        }
+        None => Err(path.child_field("type").required_error("must not be empty at the root")),
     }
 }
 
-fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaLevel) -> SchemaResult<Schema> {
+fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> SchemaResult<Schema> {
     let Some(fields) = schema.as_object() else {
-        return Err(path.invalid(schema.clone(), "must be a schema"));
+        return Err(path.invalid_error(schema.clone(), "must be a schema"));
     };
     reject_forbidden_keywords(fields, path)?;
     let reader = KeywordReader { fields, path };
@@ -57,24 +59,24 @@ fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaLevel) -> Schema
         all_of: reader.parse_subschemas("allOf")?,
         any_of: reader.parse_subschemas("anyOf")?,
         one_of: reader.parse_subschemas("oneOf")?,
-        not: reader.parse_subschema("not", SchemaLevel::Limits)?,
+        not: reader.parse_subschema("not", SchemaPosition::Limits)?,
         rules: reader.parse_rules()?,
     };
     check_structure(&parsed, path, level)?;
-    if level != SchemaLevel::Limits {
-        check_rules(&parsed, path, level)?;
+    if level != SchemaPosition::Limits {
+        check_cel_rule_fields(&parsed, path, level)?;
     }
     Ok(parsed)
 }
 
 impl KeywordReader<'_> {
-    fn parse_properties(&self, level: SchemaLevel) -> SchemaResult<BTreeMap<String, Schema>> {
-        let path = self.path.child("properties");
+    fn parse_properties(&self, level: SchemaPosition) -> SchemaResult<BTreeMap<String, Schema>> {
+        let path = self.path.child_field("properties");
         let properties = self.fields.get("properties").and_then(Value::as_object);
         let parsed = properties.into_iter().flatten().map(|(name, schema)| {
             // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
-                (SchemaLevel::Root, "metadata") => SchemaLevel::Limits,
+                (SchemaPosition::Root, "metadata") => SchemaPosition::Limits,
                 _ => child_level(level),
             };
             Ok((name.clone(), parse_schema(schema, &path.key(name), level)?))
@@ -84,32 +86,37 @@ impl KeywordReader<'_> {
 
     fn parse_additional_properties(
         &self,
-        level: SchemaLevel,
+        level: SchemaPosition,
     ) -> SchemaResult<AdditionalProperties> {
         Ok(match self.fields.get("additionalProperties") {
             None => AdditionalProperties::Unspecified,
             Some(Value::Bool(true)) => AdditionalProperties::Any,
             Some(Value::Bool(false)) => AdditionalProperties::None,
             Some(schema) => {
-                let path = self.path.child("additionalProperties");
+                let path = self.path.child_field("additionalProperties");
                 AdditionalProperties::Of(Box::new(parse_schema(schema, &path, child_level(level))?))
             }
         })
     }
 
-    fn parse_subschema(&self, key: &str, level: SchemaLevel) -> SchemaResult<Option<Box<Schema>>> {
+    fn parse_subschema(
+        &self,
+        key: &str,
+        level: SchemaPosition,
+    ) -> SchemaResult<Option<Box<Schema>>> {
         let schema = self.fields.get(key).filter(|schema| !schema.is_null());
-        let parsed = schema.map(|it| parse_schema(it, &self.path.child(key), child_level(level)));
+        let parsed =
+            schema.map(|it| parse_schema(it, &self.path.child_field(key), child_level(level)));
         Ok(parsed.transpose()?.map(Box::new))
     }
 
     fn parse_subschemas(&self, keyword: &str) -> SchemaResult<Vec<Schema>> {
-        let path = |i: usize| self.path.child(keyword).key(&i.to_string());
+        let path = |i: usize| self.path.child_field(keyword).key(&i.to_string());
         let schemas = self.get_list(keyword).iter().enumerate();
-        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaLevel::Limits)).collect()
+        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaPosition::Limits)).collect()
     }
 }
 
-fn child_level(level: SchemaLevel) -> SchemaLevel {
-    if level == SchemaLevel::Root { SchemaLevel::Structure } else { level }
+fn child_level(level: SchemaPosition) -> SchemaPosition {
+    if level == SchemaPosition::Root { SchemaPosition::Structure } else { level }
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{field_error::FieldPath, schema::Schema};
 
 /// Top-level fields that every object has, even if its schema does not declare them.
-const IMPLICIT_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
+const ALWAYS_ALLOWED_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 /// Removes unknown fields from an object and returns their sorted paths.
 pub(super) fn prune(object: &mut Value, root: &Schema) -> Vec<String> {
@@ -30,7 +30,7 @@ impl Pruner {
             Value::Object(fields) => {
                 let names: Vec<String> = fields.keys().cloned().collect();
                 for name in names {
-                    if root && IMPLICIT_FIELDS.contains(&name.as_str()) {
+                    if root && ALWAYS_ALLOWED_FIELDS.contains(&name.as_str()) {
                         continue;
                     }
                     let known = schema.is_some_and(|schema| {
@@ -39,7 +39,7 @@ impl Pruner {
                     let below = schema.and_then(|schema| schema.field(&name));
                     if let (true, Some(value)) = (known, fields.get_mut(&name)) {
                         if below.is_some() {
-                            self.descend(value, below, &path.field(&name));
+                            self.prune_child(value, below, &path.field(&name));
                         }
                     } else if !preserve {
                         fields.remove(&name);
@@ -53,14 +53,14 @@ impl Pruner {
                     return;
                 }
                 for (i, item) in items.iter_mut().enumerate() {
-                    self.descend(item, below, &path.index(i));
+                    self.prune_child(item, below, &path.index(i));
                 }
             }
             _ => {}
         }
     }
 
-    fn descend(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath) {
+    fn prune_child(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath) {
         self.visit(value, schema, path, schema.is_some_and(|schema| schema.embedded_resource));
     }
 }

@@ -27,15 +27,23 @@ pub(super) fn has_rules(schema: &Schema) -> bool {
     !schema.rules.is_empty() || schema.subschemas().any(has_rules)
 }
 
-pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Vec<FieldError> {
+pub(super) fn evaluate_cel_rules(
+    object: &Value,
+    old: Option<&Value>,
+    root: &Schema,
+) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    let context =
-        VisitContext { rules: root, types: root, is_object: true, path: FieldPath::root() };
-    visit(object, old, &context, &mut errors);
+    let context = RuleEvaluationContext {
+        rules: root,
+        types: root,
+        is_object: true,
+        path: FieldPath::root(),
+    };
+    evaluate_rules_recursively(object, old, &context, &mut errors);
     errors
 }
 
-struct VisitContext<'a> {
+struct RuleEvaluationContext<'a> {
     /// The schema whose `x-kubernetes-validations` rules are evaluated on the current value.
     rules: &'a Schema,
     /// The schema that defines the value's type. In an `allOf` branch, this is the enclosing schema, not the branch.
@@ -45,7 +53,12 @@ struct VisitContext<'a> {
     path: FieldPath,
 }
 
-fn visit(value: &Value, old: Option<&Value>, context: &VisitContext, errors: &mut Vec<FieldError>) {
+fn evaluate_rules_recursively(
+    value: &Value,
+    old: Option<&Value>,
+    context: &RuleEvaluationContext,
+    errors: &mut Vec<FieldError>,
+) {
     if value.is_null() {
         return;
     }
@@ -61,19 +74,24 @@ fn visit(value: &Value, old: Option<&Value>, context: &VisitContext, errors: &mu
     errors.extend(context.rules.rules.iter().filter_map(|rule| rule.evaluate(&subject)));
     for rules in &context.rules.all_of {
         let path = context.path.clone();
-        visit(value, old, &VisitContext { rules, path, ..*context }, errors);
+        evaluate_rules_recursively(
+            value,
+            old,
+            &RuleEvaluationContext { rules, path, ..*context },
+            errors,
+        );
     }
     match value {
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
-                let old = correlation::old_item(old, item, context.types);
+                let old = correlation::find_old_list_item(old, item, context.types);
                 let items = context.rules.items.as_deref().zip(context.types.items.as_deref());
-                descend(item, old, items, context.path.index(i), errors);
+                evaluate_rules_on_child(item, old, items, context.path.index(i), errors);
             }
         }
         Value::Object(fields) => {
             for (name, value) in fields {
-                let old = correlation::old_field(old, name);
+                let old = correlation::find_old_field(old, name);
                 let property =
                     (context.rules.properties.get(name)).zip(context.types.properties.get(name));
                 let entry = context.rules.entries.schema().zip(context.types.entries.schema());
@@ -81,14 +99,14 @@ fn visit(value: &Value, old: Option<&Value>, context: &VisitContext, errors: &mu
                     Some(_) => context.path.field(name),
                     None => context.path.key(name),
                 };
-                descend(value, old, property.or(entry), path, errors);
+                evaluate_rules_on_child(value, old, property.or(entry), path, errors);
             }
         }
         _ => {}
     }
 }
 
-fn descend(
+fn evaluate_rules_on_child(
     value: &Value,
     old: Option<&Value>,
     schemas: Option<(&Schema, &Schema)>,
@@ -97,7 +115,7 @@ fn descend(
 ) {
     if let Some((rules, types)) = schemas {
         let is_object = types.embedded_resource;
-        let context = VisitContext { rules, types, is_object, path };
-        visit(value, old, &context, errors);
+        let context = RuleEvaluationContext { rules, types, is_object, path };
+        evaluate_rules_recursively(value, old, &context, errors);
     }
 }

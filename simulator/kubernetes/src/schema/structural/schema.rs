@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use regex::Regex;
 use serde_json::Value;
 
-use super::{field_error::FieldPath, formats::Format, rules::Rule};
+use super::{field_error::FieldPath, formats::StringFormat, rules::Rule};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JsonType {
@@ -90,13 +90,13 @@ pub(super) enum ListType {
 pub(super) struct ValueConstraints {
     pub(super) required: Vec<String>,
     pub(super) one_of_values: Vec<Value>,
-    pub(super) maximum: Option<Bound>,
-    pub(super) minimum: Option<Bound>,
+    pub(super) maximum: Option<NumericBound>,
+    pub(super) minimum: Option<NumericBound>,
     pub(super) multiple_of: Option<f64>,
     pub(super) max_length: Option<u64>,
     pub(super) min_length: Option<u64>,
     pub(super) pattern: Option<Regex>,
-    pub(super) format: Option<Format>,
+    pub(super) format: Option<StringFormat>,
     pub(super) max_items: Option<u64>,
     pub(super) min_items: Option<u64>,
     pub(super) max_properties: Option<u64>,
@@ -104,7 +104,7 @@ pub(super) struct ValueConstraints {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bound {
+pub(super) struct NumericBound {
     pub(super) value: f64,
     pub(super) exclusive: bool,
 }

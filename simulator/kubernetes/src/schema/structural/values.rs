@@ -27,7 +27,7 @@ pub(super) struct CheckResults {
 }
 
 impl CheckResults {
-    fn add_check(&mut self, error: Option<FieldError>) {
+    fn record_check_result(&mut self, error: Option<FieldError>) {
         match error {
             Some(error) => self.errors.push(error),
             None => self.passed += 1,
@@ -62,9 +62,9 @@ fn validate_without_ratcheting(
     path: &FieldPath,
 ) -> CheckResults {
     let mut outcome = CheckResults::default();
-    outcome.add_check(check_type(value, schema, path));
+    outcome.record_check_result(check_type(value, schema, path));
     if value.is_null() {
-        outcome.add_check(schema.limits.check_enum(value, path));
+        outcome.record_check_result(schema.limits.check_enum(value, path));
         return outcome;
     }
     check_combinators(value, old, schema, path, &mut outcome);
@@ -74,7 +74,7 @@ fn validate_without_ratcheting(
         Value::Array(items) => {
             for (i, item) in items.iter().enumerate() {
                 if let Some(below) = &schema.items {
-                    let old = correlation::old_item(old, item, schema);
+                    let old = correlation::find_old_list_item(old, item, schema);
                     outcome.merge(validate_value(item, old, below, &path.index(i)));
                 }
             }
@@ -82,7 +82,7 @@ fn validate_without_ratcheting(
         }
         _ => {}
     }
-    outcome.add_check(schema.limits.check_enum(value, path));
+    outcome.record_check_result(schema.limits.check_enum(value, path));
     if let Value::Object(fields) = value {
         check_fields(fields, old, schema, path, &mut outcome);
     }
@@ -130,14 +130,14 @@ fn check_fields(
     schema.limits.check_property_count(fields.len() as u64, path, outcome);
     for (name, value) in fields {
         if let Some(below) = schema.field(name) {
-            let old = correlation::old_field(old, name);
+            let old = correlation::find_old_field(old, name);
             outcome.merge(validate_value(value, old, below, &path.field(name)));
         }
     }
     for name in &schema.limits.required {
         let missing = !fields.contains_key(name);
         let error = || FieldError::new(&path.field(name), ErrorKind::Required, Value::Null, "");
-        outcome.add_check(missing.then(error));
+        outcome.record_check_result(missing.then(error));
     }
 }
 

@@ -23,8 +23,8 @@ pub(crate) struct BuiltinSchemas {
 
 /// Returns the schemas of the built-in kinds, parsing them on first use.
 pub(crate) fn recorded_schemas() -> &'static BuiltinSchemas {
-    static SHARED: OnceLock<BuiltinSchemas> = OnceLock::new();
-    SHARED.get_or_init(|| run_with_fixed_entropy(parse_schemas))
+    static PARSED_SCHEMAS: OnceLock<BuiltinSchemas> = OnceLock::new();
+    PARSED_SCHEMAS.get_or_init(|| run_with_fixed_entropy(parse_schemas))
 }
 
 fn parse_schemas() -> BuiltinSchemas {

@@ -4,7 +4,7 @@
 //! key, as a set, or replaced as a whole. It does not cover required fields or defaults.
 //!
 //! Invariants: a tree is immutable and shared. A field that the tree does not declare is an error, unless the schema
-//! allows arbitrary content there ([`Shape::Open`]).
+//! allows arbitrary content there ([`MergeShape::Open`]).
 
 mod builtin_schemas;
 mod open_api;
@@ -33,16 +33,16 @@ impl TypeSchema {
     /// Returns the schema of a built-in kind, or the fallback schema [`Self::deduced`] if the kind is unknown.
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
-        static SHARED: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
+        static BUILTIN_TYPE_SCHEMAS: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
             let kinds = recorded_schemas().kinds.iter();
             let kinds = kinds.map(|((api_version, kind), name)| {
                 let (group, _) = api_version.rsplit_once('/').unwrap_or_default();
                 let schema = &recorded_schemas().definitions[name];
-                (format!("{group} {kind}"), open_api::built_in_type(schema))
+                (format!("{group} {kind}"), open_api::builtin_type_schema(schema))
             });
             kinds.collect()
         });
-        SHARED.get(&format!("{group} {kind}")).cloned().unwrap_or_else(Self::deduced)
+        BUILTIN_TYPE_SCHEMAS.get(&format!("{group} {kind}")).cloned().unwrap_or_else(Self::deduced)
     }
 
     /// Builds the schema of a custom resource from the `openAPIV3Schema` of one CRD version.
@@ -54,7 +54,11 @@ impl TypeSchema {
     /// Returns the fallback schema for an unknown kind: maps are merged field by field, and lists are replaced whole.
     #[must_use]
     pub fn deduced() -> Self {
-        Self { root: TypeNode::open(), zero: serde_json::json!({}), status_subresource: false }
+        Self {
+            root: TypeNode::schemaless(),
+            zero: serde_json::json!({}),
+            status_subresource: false,
+        }
     }
 
     /// Sets whether the resource has a `status` subresource. Built-in schemas already have this set.
@@ -68,20 +72,20 @@ impl TypeSchema {
 /// The type of one field or list item in a [`TypeSchema`].
 #[derive(Debug)]
 pub(super) struct TypeNode {
-    pub(super) shape: Shape,
+    pub(super) shape: MergeShape,
     pub(super) patch: PatchStrategy,
 }
 
 /// The granularity at which a value is merged and owned in server-side apply.
 #[derive(Debug)]
-pub(super) enum Shape {
+pub(super) enum MergeShape {
     /// A value that has one owner and is replaced as a whole: an atomic map or list, or a scalar of unknown type.
     Leaf,
     Scalar(Scalar),
     /// A map or struct whose fields are owned individually.
     Map {
         fields: BTreeMap<String, Arc<TypeNode>>,
-        rest: AdditionalFields,
+        rest: UndeclaredFieldPolicy,
     },
     /// A list whose items are identified by key fields (`x-kubernetes-list-type: map`).
     Keyed {
@@ -105,7 +109,7 @@ pub enum Scalar {
 
 /// The handling of fields that a map's schema does not declare (`additionalProperties`).
 #[derive(Debug)]
-pub(super) enum AdditionalFields {
+pub(super) enum UndeclaredFieldPolicy {
     /// Fields that the schema does not declare are allowed, and their values have this type.
     Entries(Arc<TypeNode>),
     /// Undeclared fields are not allowed.
@@ -129,32 +133,35 @@ pub(super) struct PatchStrategy {
     pub(super) replace: bool,
 }
 
-static OPEN_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(Shape::Open));
-static LEAF_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(Shape::Leaf));
+static SCHEMALESS_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(MergeShape::Open));
+static LEAF_NODE: LazyLock<Arc<TypeNode>> = LazyLock::new(|| TypeNode::new(MergeShape::Leaf));
 
 impl TypeNode {
-    pub(super) fn new(shape: Shape) -> Arc<Self> {
+    pub(super) fn new(shape: MergeShape) -> Arc<Self> {
         Arc::new(Self { shape, patch: PatchStrategy::default() })
     }
 
-    pub(super) fn open() -> Arc<Self> {
-        OPEN_NODE.clone()
+    pub(super) fn schemaless() -> Arc<Self> {
+        SCHEMALESS_NODE.clone()
     }
 
-    pub(super) fn field(&self, name: &str) -> Option<&Arc<TypeNode>> {
+    pub(super) fn field_type(&self, name: &str) -> Option<&Arc<TypeNode>> {
         match &self.shape {
-            Shape::Map { fields, rest } => fields.get(name).or(match rest {
-                AdditionalFields::Entries(node) => Some(node),
-                AdditionalFields::Closed => None,
+            MergeShape::Map { fields, rest } => fields.get(name).or(match rest {
+                UndeclaredFieldPolicy::Entries(node) => Some(node),
+                UndeclaredFieldPolicy::Closed => None,
             }),
-            Shape::Open => Some(&OPEN_NODE),
-            Shape::Leaf | Shape::Scalar(_) | Shape::Keyed { .. } | Shape::Set => None,
+            MergeShape::Open => Some(&SCHEMALESS_NODE),
+            MergeShape::Leaf
+            | MergeShape::Scalar(_)
+            | MergeShape::Keyed { .. }
+            | MergeShape::Set => None,
         }
     }
 
-    pub(super) fn item(&self) -> &Arc<TypeNode> {
+    pub(super) fn list_item_type(&self) -> &Arc<TypeNode> {
         match &self.shape {
-            Shape::Keyed { item, .. } => item,
+            MergeShape::Keyed { item, .. } => item,
             _ => &LEAF_NODE,
         }
     }
@@ -162,6 +169,6 @@ impl TypeNode {
     /// Whether the schema declares a property named `field`, as opposed to allowing it as a map key. A manager that
     /// sets a map key owns that key, but a manager that sets a declared object property owns only the fields inside.
     pub(super) fn declares_field(&self, field: &str) -> bool {
-        matches!(&self.shape, Shape::Map { fields, .. } if fields.contains_key(field))
+        matches!(&self.shape, MergeShape::Map { fields, .. } if fields.contains_key(field))
     }
 }

@@ -8,13 +8,13 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde_json::{Map, Value};
 
 use super::{
-    AdditionalFields, ListMapKey, PatchStrategy, Scalar, Shape, TypeNode, TypeSchema,
+    ListMapKey, MergeShape, PatchStrategy, Scalar, TypeNode, TypeSchema, UndeclaredFieldPolicy,
     builtin_schemas::{recorded_schemas, ref_name},
 };
 
 /// Timestamp fields that Go serializes even when unset (`omitempty` ignores structs), although OpenAPI marks them
 /// optional.
-const ALWAYS_SERIALIZED_TIMES: [&str; 5] = [
+const ALWAYS_SERIALIZED_TIME_FIELDS: [&str; 5] = [
     "eventTime",
     "firstTimestamp",
     "lastTimestamp",
@@ -24,31 +24,31 @@ const ALWAYS_SERIALIZED_TIMES: [&str; 5] = [
 
 pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
     let open = preserves_unknown_fields(schema);
-    let mut fields = property_nodes(schema, open);
-    add_object_fields(&mut fields);
-    let rest = additional_fields(schema, open);
-    let root = TypeNode::new(Shape::Map { fields, rest });
+    let mut fields = build_property_types(schema, open);
+    add_standard_object_fields(&mut fields);
+    let rest = additional_fields_policy(schema, open);
+    let root = TypeNode::new(MergeShape::Map { fields, rest });
     TypeSchema { root, zero: Value::Object(Map::new()), status_subresource: false }
 }
 
-pub(super) fn built_in_type(schema: &Value) -> TypeSchema {
+pub(super) fn builtin_type_schema(schema: &Value) -> TypeSchema {
     TypeSchema {
         root: build_node(schema, false),
-        zero: zero_value(schema),
+        zero: go_zero_value(schema),
         status_subresource: schema.pointer("/properties/status").is_some(),
     }
 }
 
 /// Returns the JSON form of the zero value of the Go struct that `schema` describes.
-fn zero_value(schema: &Value) -> Value {
+fn go_zero_value(schema: &Value) -> Value {
     let properties = schema["properties"].as_object().into_iter().flatten();
     let required = |name: &String| {
         let mut required = schema["required"].as_array().into_iter().flatten();
-        required.any(|it| it == name) || ALWAYS_SERIALIZED_TIMES.contains(&name.as_str())
+        required.any(|it| it == name) || ALWAYS_SERIALIZED_TIME_FIELDS.contains(&name.as_str())
     };
     let written = properties.filter_map(|(name, property)| {
         let value = match property.get("default") {
-            Some(Value::Object(_)) => zero_value(resolve_ref(property)),
+            Some(Value::Object(_)) => go_zero_value(resolve_ref(property)),
             Some(zero) => zero.clone(),
             None if required(name) => Value::Null,
             None => return None,
@@ -62,7 +62,7 @@ fn resolve_ref(schema: &Value) -> &Value {
     ref_name(schema).and_then(|name| recorded_schemas().definitions.get(name)).unwrap_or(schema)
 }
 
-fn add_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
+fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
     let common = recorded_schemas().object.iter();
     fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
 }
@@ -73,67 +73,71 @@ fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
 }
 
-fn deduce_shape(schema: &Value, open: bool) -> Shape {
+fn deduce_shape(schema: &Value, open: bool) -> MergeShape {
     let open = open || preserves_unknown_fields(schema);
     let of = resolve_ref(schema);
     // For example a timestamp, a quantity or arbitrary JSON.
     let is_opaque = ref_name(schema).is_some() && of.get("properties").is_none();
     let is_atomic = |it: &&Value| string_keyword(it, "x-kubernetes-map-type") == Some("atomic");
     if is_opaque || [schema, of].iter().any(is_atomic) {
-        return Shape::Leaf;
+        return MergeShape::Leaf;
     }
     match string_keyword(of, "type") {
         Some("object") => object_shape(of, open),
         Some("array") => array_shape(of, open),
-        Some("boolean") => Shape::Scalar(Scalar::Boolean),
-        Some("integer" | "number") => Shape::Scalar(Scalar::Numeric),
-        Some("string") => Shape::Scalar(Scalar::String),
-        Some(_) => Shape::Leaf,
+        Some("boolean") => MergeShape::Scalar(Scalar::Boolean),
+        Some("integer" | "number") => MergeShape::Scalar(Scalar::Numeric),
+        Some("string") => MergeShape::Scalar(Scalar::String),
+        Some(_) => MergeShape::Leaf,
         // Even if the schema declares properties, the value need not be an object.
-        None if preserves_unknown_fields(of) => Shape::Open,
+        None if preserves_unknown_fields(of) => MergeShape::Open,
         None if of.get("properties").is_some() => object_shape(of, open),
-        None => Shape::Open,
+        None => MergeShape::Open,
     }
 }
 
-fn object_shape(schema: &Value, open: bool) -> Shape {
-    let mut fields = property_nodes(schema, open);
-    let mut rest = additional_fields(schema, open);
+fn object_shape(schema: &Value, open: bool) -> MergeShape {
+    let mut fields = build_property_types(schema, open);
+    let mut rest = additional_fields_policy(schema, open);
     if schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true)) {
         if fields.is_empty() {
-            rest = AdditionalFields::Entries(TypeNode::open());
+            rest = UndeclaredFieldPolicy::Entries(TypeNode::schemaless());
         }
-        add_object_fields(&mut fields);
+        add_standard_object_fields(&mut fields);
     }
-    Shape::Map { fields, rest }
+    MergeShape::Map { fields, rest }
 }
 
-fn property_nodes(schema: &Value, open: bool) -> BTreeMap<String, Arc<TypeNode>> {
+fn build_property_types(schema: &Value, open: bool) -> BTreeMap<String, Arc<TypeNode>> {
     let properties = schema["properties"].as_object().into_iter().flatten();
     properties.map(|(name, schema)| (name.clone(), build_node(schema, open))).collect()
 }
 
-fn additional_fields(schema: &Value, open: bool) -> AdditionalFields {
+fn additional_fields_policy(schema: &Value, open: bool) -> UndeclaredFieldPolicy {
     match schema.get("additionalProperties") {
-        Some(entries @ Value::Object(_)) => AdditionalFields::Entries(build_node(entries, open)),
-        Some(Value::Bool(true)) => AdditionalFields::Entries(TypeNode::open()),
-        Some(_) => AdditionalFields::Closed,
+        Some(entries @ Value::Object(_)) => {
+            UndeclaredFieldPolicy::Entries(build_node(entries, open))
+        }
+        Some(Value::Bool(true)) => UndeclaredFieldPolicy::Entries(TypeNode::schemaless()),
+        Some(_) => UndeclaredFieldPolicy::Closed,
         // A schema that declares no properties allows any.
         None if open || schema.get("properties").is_none() => {
-            AdditionalFields::Entries(TypeNode::open())
+            UndeclaredFieldPolicy::Entries(TypeNode::schemaless())
         }
-        None => AdditionalFields::Closed,
+        None => UndeclaredFieldPolicy::Closed,
     }
 }
 
-fn array_shape(schema: &Value, open: bool) -> Shape {
+fn array_shape(schema: &Value, open: bool) -> MergeShape {
     match string_keyword(schema, "x-kubernetes-list-type") {
-        Some("set") => Shape::Set,
-        Some("map") => Shape::Keyed {
+        Some("set") => MergeShape::Set,
+        Some("map") => MergeShape::Keyed {
             keys: list_map_keys(schema),
-            item: schema.get("items").map_or_else(TypeNode::open, |items| build_node(items, open)),
+            item: schema
+                .get("items")
+                .map_or_else(TypeNode::schemaless, |items| build_node(items, open)),
         },
-        _ => Shape::Leaf,
+        _ => MergeShape::Leaf,
     }
 }
 
@@ -173,8 +177,8 @@ mod tests {
 
     fn node_at<'a>(node: &'a TypeNode, path: &str) -> &'a TypeNode {
         path.split('.').fold(node, |node, step| match step {
-            "[]" => node.item(),
-            field => node.field(field).unwrap(),
+            "[]" => node.list_item_type(),
+            field => node.field_type(field).unwrap(),
         })
     }
 
@@ -184,7 +188,7 @@ mod tests {
         let containers = node_at(&schema.root, "spec.template.spec.containers");
         assert_eq!(containers.patch.merge_key.as_deref(), Some("name"));
         let ports = node_at(containers, "[].ports");
-        let Shape::Keyed { keys, .. } = &ports.shape else { panic!("{ports:?}") };
+        let MergeShape::Keyed { keys, .. } = &ports.shape else { panic!("{ports:?}") };
         assert_eq!(keys[0].name, "containerPort");
         assert_eq!(keys[1].default, Some(Value::from("TCP")));
     }
@@ -195,7 +199,7 @@ mod tests {
         let tolerations = "spec.template.spec.tolerations";
         for path in ["spec.volumeClaimTemplates", "spec.selector", tolerations] {
             let shape = &node_at(&schema.root, path).shape;
-            assert!(matches!(shape, Shape::Leaf), "{path}: {shape:?}");
+            assert!(matches!(shape, MergeShape::Leaf), "{path}: {shape:?}");
         }
     }
 

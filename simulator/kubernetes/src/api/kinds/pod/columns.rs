@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::{
     api::{
         kinds::{TableColumn, array_items},
-        wire::table::{age, text_or},
+        wire::table::{age, non_empty_str_or},
     },
     object::Meta,
 };
@@ -37,9 +37,9 @@ pub(super) fn table_cells(now: Timestamp, pod: &Value) -> Vec<Value> {
         status_text(pod).into(),
         format_restarts(now, status).into(),
         age::age_cell(now, pod),
-        text_or(&status["podIP"], "<none>").into(),
-        text_or(&spec["nodeName"], "<none>").into(),
-        text_or(&status["nominatedNodeName"], "<none>").into(),
+        non_empty_str_or(&status["podIP"], "<none>").into(),
+        non_empty_str_or(&spec["nodeName"], "<none>").into(),
+        non_empty_str_or(&status["nominatedNodeName"], "<none>").into(),
         format_readiness_gates(pod).into(),
     ]
 }
@@ -53,7 +53,7 @@ fn status_text(pod: &Value) -> String {
     if let Some(reason) = init_status_text(pod) {
         return reason;
     }
-    let phase = text_or(&status["reason"], text_or(&status["phase"], "Unknown"));
+    let phase = non_empty_str_or(&status["reason"], non_empty_str_or(&status["phase"], "Unknown"));
     let mut reason = phase.to_owned();
     let mut running = false;
     for container in status.items("/containerStatuses").iter().rev() {
@@ -102,7 +102,7 @@ fn init_status_text(pod: &Value) -> Option<String> {
 }
 
 fn termination_reason(terminated: &Value) -> String {
-    let reason = text_or(&terminated["reason"], "");
+    let reason = non_empty_str_or(&terminated["reason"], "");
     let signal = terminated["signal"].as_i64().unwrap_or(0);
     match (reason, signal) {
         ("", 0) => format!("ExitCode:{}", terminated["exitCode"]),
@@ -119,7 +119,7 @@ fn format_restarts(now: Timestamp, status: &Value) -> String {
         .filter_map(|container| container["lastState"]["terminated"]["finishedAt"].as_str())
         .max();
     match last {
-        Some(last) if count > 0 => format!("{count} ({} ago)", age::format_since(now, last)),
+        Some(last) if count > 0 => format!("{count} ({} ago)", age::format_age_since(now, last)),
         _ => count.to_string(),
     }
 }

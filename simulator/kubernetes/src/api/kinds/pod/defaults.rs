@@ -2,14 +2,16 @@
 
 use serde_json::{Value, json};
 
-use crate::api::kinds::{Fields, ensure_object, list_objects_mut, object_field_mut, set_if_empty};
+use crate::api::kinds::{
+    JsonFields, ensure_object, object_field_mut, objects_in_list_field_mut, set_if_empty,
+};
 
 pub(super) fn set_pod_defaults(object: &mut Value) {
     let spec = ensure_object(&mut object["spec"]);
     set_spec_defaults(spec);
     set_if_empty(spec, "enableServiceLinks", true);
     for list in ["containers", "initContainers"] {
-        for container in list_objects_mut(spec, list) {
+        for container in objects_in_list_field_mut(spec, list) {
             let Some(resources) = object_field_mut(container, "resources") else {
                 continue;
             };
@@ -27,7 +29,7 @@ pub(crate) fn set_template_defaults(object: &mut Value) {
     set_spec_defaults(ensure_object(&mut object["spec"]));
 }
 
-fn set_spec_defaults(spec: &mut Fields) {
+fn set_spec_defaults(spec: &mut JsonFields) {
     set_if_empty(spec, "restartPolicy", "Always");
     set_if_empty(spec, "dnsPolicy", "ClusterFirst");
     set_if_empty(spec, "terminationGracePeriodSeconds", 30);
@@ -37,22 +39,22 @@ fn set_spec_defaults(spec: &mut Fields) {
         set_if_empty(spec, "serviceAccount", account);
     }
     for list in ["initContainers", "containers"] {
-        list_objects_mut(spec, list).for_each(set_container_defaults);
+        objects_in_list_field_mut(spec, list).for_each(set_container_defaults);
     }
-    list_objects_mut(spec, "volumes").for_each(set_volume_defaults);
+    objects_in_list_field_mut(spec, "volumes").for_each(set_volume_defaults);
 }
 
-fn set_container_defaults(container: &mut Fields) {
+fn set_container_defaults(container: &mut JsonFields) {
     let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
     let policy = if uses_latest_tag(image) { "Always" } else { "IfNotPresent" };
     set_if_empty(container, "imagePullPolicy", policy);
     set_if_empty(container, "terminationMessagePath", "/dev/termination-log");
     set_if_empty(container, "terminationMessagePolicy", "File");
     set_if_empty(container, "resources", json!({}));
-    for port in list_objects_mut(container, "ports") {
+    for port in objects_in_list_field_mut(container, "ports") {
         set_if_empty(port, "protocol", "TCP");
     }
-    for variable in list_objects_mut(container, "env") {
+    for variable in objects_in_list_field_mut(container, "env") {
         if let Some(source) = object_field_mut(variable, "valueFrom") {
             set_field_ref_defaults(source);
         }
@@ -79,7 +81,7 @@ fn uses_latest_tag(image: &str) -> bool {
     name.split_once(':').is_none_or(|(_, tag)| tag == "latest")
 }
 
-fn set_probe_defaults(probe: &mut Fields) {
+fn set_probe_defaults(probe: &mut JsonFields) {
     for (name, value) in [
         ("timeoutSeconds", 1),
         ("periodSeconds", 10),
@@ -96,14 +98,14 @@ fn set_probe_defaults(probe: &mut Fields) {
     }
 }
 
-fn set_http_get_defaults(handler: &mut Fields) {
+fn set_http_get_defaults(handler: &mut JsonFields) {
     if let Some(get) = object_field_mut(handler, "httpGet") {
         set_if_empty(get, "path", "/");
         set_if_empty(get, "scheme", "HTTP");
     }
 }
 
-fn set_volume_defaults(volume: &mut Fields) {
+fn set_volume_defaults(volume: &mut JsonFields) {
     if volume.keys().all(|name| name == "name") {
         volume.insert("emptyDir".to_owned(), json!({}));
     }
@@ -121,7 +123,7 @@ fn set_volume_defaults(volume: &mut Fields) {
     let Some(projected) = object_field_mut(volume, "projected") else {
         return;
     };
-    for source in list_objects_mut(projected, "sources") {
+    for source in objects_in_list_field_mut(projected, "sources") {
         if let Some(token) = object_field_mut(source, "serviceAccountToken") {
             set_if_empty(token, "expirationSeconds", 3600);
         }
@@ -131,11 +133,11 @@ fn set_volume_defaults(volume: &mut Fields) {
     }
 }
 
-fn set_downward_api_defaults(downward: &mut Fields) {
-    list_objects_mut(downward, "items").for_each(set_field_ref_defaults);
+fn set_downward_api_defaults(downward: &mut JsonFields) {
+    objects_in_list_field_mut(downward, "items").for_each(set_field_ref_defaults);
 }
 
-fn set_field_ref_defaults(source: &mut Fields) {
+fn set_field_ref_defaults(source: &mut JsonFields) {
     if let Some(reference) = object_field_mut(source, "fieldRef") {
         set_if_empty(reference, "apiVersion", "v1");
     }

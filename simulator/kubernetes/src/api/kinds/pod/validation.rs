@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::api::{
     StatusCause,
-    kinds::{array_items, check_not_negative, check_supported},
+    kinds::{array_items, check_not_negative, check_value_is_one_of},
     names, quantity,
 };
 
@@ -29,14 +29,19 @@ pub(crate) fn validate(spec: &Value, at: &str) -> Vec<StatusCause> {
         }
     }
     let policies = ["Always", "OnFailure", "Never"];
-    check_supported(&spec["restartPolicy"], &format!("{at}.restartPolicy"), &policies, &mut causes);
+    check_value_is_one_of(
+        &spec["restartPolicy"],
+        &format!("{at}.restartPolicy"),
+        &policies,
+        &mut causes,
+    );
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
-    check_supported(&spec["dnsPolicy"], &format!("{at}.dnsPolicy"), &policies, &mut causes);
+    check_value_is_one_of(&spec["dnsPolicy"], &format!("{at}.dnsPolicy"), &policies, &mut causes);
     for field in ["hostname", "subdomain"] {
         if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty())
             && let Some(why) = names::check_dns_label(name)
         {
-            causes.push(StatusCause::invalid_text(format!("{at}.{field}"), name, why));
+            causes.push(StatusCause::invalid_string_value(format!("{at}.{field}"), name, why));
         }
     }
     causes
@@ -68,7 +73,7 @@ fn check_dns_label(name: &str, at: &str, causes: &mut Vec<StatusCause>) {
     if name.is_empty() {
         causes.push(StatusCause::required(at, ""));
     } else if let Some(why) = names::check_dns_label(name) {
-        causes.push(StatusCause::invalid_text(at, name, why));
+        causes.push(StatusCause::invalid_string_value(at, name, why));
     }
 }
 
@@ -92,7 +97,7 @@ fn check_container<'a>(
     check_mounts(container, at, volumes, causes);
     check_resources(&container["resources"], at, causes);
     let (policy, policies) = (&container["imagePullPolicy"], ["Always", "IfNotPresent", "Never"]);
-    check_supported(policy, &format!("{at}.imagePullPolicy"), &policies, causes);
+    check_value_is_one_of(policy, &format!("{at}.imagePullPolicy"), &policies, causes);
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if container[name].is_object() {
             check_probe(&container[name], &format!("{at}.{name}"), name, causes);
@@ -151,7 +156,7 @@ fn check_env_vars(container: &Value, at: &str, causes: &mut Vec<StatusCause>) {
             causes.push(StatusCause::required(format!("{at}.name"), ""));
         } else if !name.chars().all(printable) {
             let why = "a valid environment variable name must consist only of printable ASCII characters other than '='";
-            causes.push(StatusCause::invalid_text(format!("{at}.name"), name, why));
+            causes.push(StatusCause::invalid_string_value(format!("{at}.name"), name, why));
         }
         let valued = variable["value"].as_str().is_some_and(|value| !value.is_empty());
         if valued && variable["valueFrom"].is_object() {
@@ -182,7 +187,7 @@ fn check_mounts(
             causes.push(StatusCause::required(format!("{at}.mountPath"), ""));
         } else if !seen.insert(path) {
             let why = "must be unique";
-            causes.push(StatusCause::invalid_text(format!("{at}.mountPath"), path, why));
+            causes.push(StatusCause::invalid_string_value(format!("{at}.mountPath"), path, why));
         }
     }
 }
@@ -211,8 +216,8 @@ fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<StatusCause
 /// Validates a pod update. Only images, tolerations and `activeDeadlineSeconds` may change.
 pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
     let tolerations = check_tolerations(&pod["spec"], &live["spec"]);
-    let immutable =
-        (reset_mutable_fields(pod, live) != live["spec"]).then(|| immutable_spec_error(pod, live));
+    let immutable = (spec_with_allowed_edits_undone(pod, live) != live["spec"])
+        .then(|| immutable_spec_error(pod, live));
     tolerations.into_iter().chain(immutable).collect()
 }
 
@@ -244,7 +249,7 @@ fn immutable_spec_error(pod: &Value, live: &Value) -> StatusCause {
 }
 
 /// Returns `pod`'s spec with allowed edits reverted to `live`'s values. Any remaining difference is forbidden.
-fn reset_mutable_fields(pod: &Value, live: &Value) -> Value {
+fn spec_with_allowed_edits_undone(pod: &Value, live: &Value) -> Value {
     let mut spec = pod["spec"].clone();
     for list in ["containers", "initContainers"] {
         let before = &live["spec"][list];

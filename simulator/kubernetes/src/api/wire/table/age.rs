@@ -7,11 +7,11 @@ use serde_json::Value;
 
 pub(crate) fn age_cell(now: Timestamp, object: &Value) -> Value {
     let created = object["metadata"]["creationTimestamp"].as_str();
-    created.map_or("<unknown>".into(), |time| format_since(now, time).into())
+    created.map_or("<unknown>".into(), |time| format_age_since(now, time).into())
 }
 
 /// Formats the time elapsed since an RFC 3339 timestamp.
-pub(crate) fn format_since(now: Timestamp, time: &str) -> String {
+pub(crate) fn format_age_since(now: Timestamp, time: &str) -> String {
     match time.parse::<Timestamp>() {
         Ok(at) => format_duration(now.duration_since(at).as_secs()),
         Err(_) => "<unknown>".to_owned(),

@@ -8,7 +8,11 @@ use serde_json::Value;
 use crate::schema::{go_format::go_format, patch::PatchError};
 
 /// Checks that the list items in `patch` appear in the same order as in `order`, the patch's `$setElementOrder` list.
-pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result<(), PatchError> {
+pub(super) fn check_set_element_order(
+    patch: &[Value],
+    order: &[Value],
+    key: &str,
+) -> Result<(), PatchError> {
     let kept: Vec<Value> =
         patch.iter().filter(|item| item.get(super::PATCH_DIRECTIVE).is_none()).cloned().collect();
     let mut rest = order.iter();
@@ -16,7 +20,7 @@ pub(super) fn check_order(patch: &[Value], order: &[Value], key: &str) -> Result
     if kept.iter().all(in_order) {
         return Ok(());
     }
-    super::merge_error(format!(
+    super::unmergeable_error(format!(
         "The order in patch list:\n{}\n doesn't match $setElementOrder list:\n{}\n",
         go_format(&Value::Array(kept.clone())),
         go_format(&Value::from(order)),
@@ -30,7 +34,7 @@ fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
 
 /// Orders the items of `merged`, a list that a strategic merge patch produced. The order comes from `order` (the
 /// `$setElementOrder` list), or else from `patch`. Items not named there are interleaved by their position in `live`.
-pub(super) fn reorder(
+pub(super) fn order_merged_items(
     merged: Vec<Value>,
     live: &[Value],
     patch: &[Value],

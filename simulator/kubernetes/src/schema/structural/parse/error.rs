@@ -40,7 +40,7 @@ impl SchemaPath {
         Self(FieldPath::root().field("openAPIV3Schema"))
     }
 
-    pub(crate) fn child(&self, name: &str) -> Self {
+    pub(crate) fn child_field(&self, name: &str) -> Self {
         Self(self.0.field(name))
     }
 
@@ -48,7 +48,7 @@ impl SchemaPath {
         Self(self.0.key(name))
     }
 
-    pub(crate) fn invalid(
+    pub(crate) fn invalid_error(
         &self,
         value: impl Into<Value>,
         detail: impl Into<String>,
@@ -61,26 +61,26 @@ impl SchemaPath {
         FieldError::invalid_verbatim(&self.0, value, detail).into()
     }
 
-    pub(crate) fn required(&self, detail: &str) -> SchemaError {
+    pub(crate) fn required_error(&self, detail: &str) -> SchemaError {
         FieldError::new(&self.0, ErrorKind::Required, Value::Null, detail).into()
     }
 
-    pub(crate) fn forbidden(&self, detail: &str) -> SchemaError {
+    pub(crate) fn forbidden_error(&self, detail: &str) -> SchemaError {
         FieldError::new(&self.0, ErrorKind::Forbidden, Value::Null, detail).into()
     }
 
-    pub(crate) fn unsupported(&self, value: &str, supported: &[&str]) -> SchemaError {
+    pub(crate) fn unsupported_value_error(&self, value: &str, supported: &[&str]) -> SchemaError {
         let quoted: Vec<String> = supported.iter().map(|value| format!("{value:?}")).collect();
         let detail = format!("supported values: {}", quoted.join(", "));
         FieldError::new(&self.0, ErrorKind::NotSupported, value, detail).into()
     }
 
-    pub(crate) fn not_modelled(&self, what: impl Into<String>) -> SchemaError {
+    pub(crate) fn not_modelled_error(&self, what: impl Into<String>) -> SchemaError {
         SchemaError::NotModelled { path: self.0.to_string(), what: what.into() }
     }
 
     /// Turns `error`, found in a value at this schema location (such as a default), into an error in the schema.
-    pub(super) fn prefix_error(&self, mut error: FieldError) -> SchemaError {
+    pub(super) fn locate_field_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),
             below => self.0.field(below).to_string(),

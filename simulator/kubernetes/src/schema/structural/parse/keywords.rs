@@ -7,7 +7,7 @@ use super::{SchemaPath, SchemaResult};
 use crate::schema::structural::{
     formats,
     rules::Rule,
-    schema::{Bound, JsonType, ListType, ValueConstraints},
+    schema::{JsonType, ListType, NumericBound, ValueConstraints},
 };
 
 pub(super) struct KeywordReader<'a> {
@@ -33,8 +33,8 @@ impl KeywordReader<'_> {
         self.fields.get(keyword).and_then(Value::as_f64)
     }
 
-    fn parse_bound(&self, keyword: &str, exclusive: &str) -> Option<Bound> {
-        Some(Bound { value: self.get_f64(keyword)?, exclusive: self.get_bool(exclusive) })
+    fn parse_bound(&self, keyword: &str, exclusive: &str) -> Option<NumericBound> {
+        Some(NumericBound { value: self.get_f64(keyword)?, exclusive: self.get_bool(exclusive) })
     }
 
     pub(super) fn parse_type(&self) -> SchemaResult<Option<JsonType>> {
@@ -50,7 +50,9 @@ impl KeywordReader<'_> {
             JsonType::String,
         ];
         let kind = types.into_iter().find(|kind| kind.name() == name);
-        let unknown = || self.path.child("type").unsupported(name, &types.map(JsonType::name));
+        let unknown = || {
+            self.path.child_field("type").unsupported_value_error(name, &types.map(JsonType::name))
+        };
         kind.map(Some).ok_or_else(unknown)
     }
 
@@ -62,14 +64,14 @@ impl KeywordReader<'_> {
                 let keys = self.get_strings("x-kubernetes-list-map-keys");
                 if keys.is_empty() {
                     let detail = "must not be empty if x-kubernetes-list-type is map";
-                    let path = self.path.child("x-kubernetes-list-map-keys");
-                    return Err(path.required(detail));
+                    let path = self.path.child_field("x-kubernetes-list-map-keys");
+                    return Err(path.required_error(detail));
                 }
                 Ok(ListType::Map(keys))
             }
             Some(other) => {
-                let path = self.path.child("x-kubernetes-list-type");
-                Err(path.unsupported(other, &["atomic", "set", "map"]))
+                let path = self.path.child_field("x-kubernetes-list-type");
+                Err(path.unsupported_value_error(other, &["atomic", "set", "map"]))
             }
         }
     }
@@ -84,8 +86,8 @@ impl KeywordReader<'_> {
 
     pub(super) fn parse_constraints(&self) -> SchemaResult<ValueConstraints> {
         let format = self.get_str("format").map(|format| {
-            let path = self.path.child("format");
-            formats::find_format(format).map_err(|what| path.not_modelled(what))
+            let path = self.path.child_field("format");
+            formats::find_format(format).map_err(|what| path.not_modelled_error(what))
         });
         Ok(ValueConstraints {
             required: self.get_strings("required"),
@@ -110,13 +112,13 @@ impl KeywordReader<'_> {
         };
         Regex::new(pattern).map(Some).map_err(|error| {
             let detail = format!("must be a valid regular expression, but isn't: {error}");
-            self.path.child("pattern").invalid(pattern, detail)
+            self.path.child_field("pattern").invalid_error(pattern, detail)
         })
     }
 
     pub(super) fn parse_rules(&self) -> SchemaResult<Vec<Rule>> {
         let rules = self.get_list("x-kubernetes-validations").iter().enumerate();
-        let path = self.path.child("x-kubernetes-validations");
+        let path = self.path.child_field("x-kubernetes-validations");
         rules.map(|(i, rule)| Rule::parse(rule, &path.key(&i.to_string()))).collect()
     }
 }

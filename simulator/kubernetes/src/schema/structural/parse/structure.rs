@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{SchemaLevel, SchemaPath, SchemaResult};
+use super::{SchemaPath, SchemaPosition, SchemaResult};
 use crate::schema::structural::{
     defaults,
     schema::{JsonType, ListType, Schema},
@@ -21,49 +21,53 @@ pub(super) fn reject_forbidden_keywords(
     if fields.get("uniqueItems") == Some(&Value::Bool(true)) {
         let detail = "uniqueItems cannot be set to true since the runtime complexity becomes \
                       quadratic";
-        return Err(path.child("uniqueItems").forbidden(detail));
+        return Err(path.child_field("uniqueItems").forbidden_error(detail));
     }
     match FORBIDDEN_KEYWORDS.iter().find(|keyword| fields.contains_key(**keyword)) {
         None => Ok(()),
-        Some(name) => Err(path.child(name).forbidden(&format!("{name} is not supported"))),
+        Some(name) => {
+            Err(path.child_field(name).forbidden_error(&format!("{name} is not supported")))
+        }
     }
 }
 
 pub(super) fn check_structure(
     schema: &Schema,
     path: &SchemaPath,
-    level: SchemaLevel,
+    level: SchemaPosition,
 ) -> SchemaResult<()> {
     let is_array = schema.kind == Some(JsonType::Array);
-    if is_array && schema.items.is_none() && level != SchemaLevel::Limits {
-        return Err(path.child("items").required("must be specified"));
+    if is_array && schema.items.is_none() && level != SchemaPosition::Limits {
+        return Err(path.child_field("items").required_error("must be specified"));
     }
     let any_type = schema.int_or_string || schema.preserves_unknown;
-    if level == SchemaLevel::Structure && schema.kind.is_none() && !any_type {
+    if level == SchemaPosition::Structure && schema.kind.is_none() && !any_type {
         let detail = "must not be empty for specified object fields";
-        return Err(path.child("type").required(detail));
+        return Err(path.child_field("type").required_error(detail));
     }
     if schema.embedded_resource && schema.properties.is_empty() && !schema.preserves_unknown {
         let detail = "must not be empty if x-kubernetes-embedded-resource is true without \
                       x-kubernetes-preserve-unknown-fields";
-        return Err(path.child("properties").required(detail));
+        return Err(path.child_field("properties").required_error(detail));
     }
     if let ListType::Map(keys) = &schema.list {
         check_list_map_keys(keys, schema.items.as_deref(), path)?;
     }
-    check_default(schema, path)
+    check_default_is_valid(schema, path)
 }
 
 /// Checks that the schema's CEL rules refer only to fields that exist.
-pub(super) fn check_rules(
+pub(super) fn check_cel_rule_fields(
     schema: &Schema,
     path: &SchemaPath,
-    level: SchemaLevel,
+    level: SchemaPosition,
 ) -> SchemaResult<()> {
-    let path = path.child("x-kubernetes-validations");
-    let is_object = level == SchemaLevel::Root || schema.embedded_resource;
+    let path = path.child_field("x-kubernetes-validations");
+    let is_object = level == SchemaPosition::Root || schema.embedded_resource;
     let mut rules = schema.rules.iter().enumerate();
-    rules.try_for_each(|(i, rule)| rule.check_fields(schema, is_object, &path.key(&i.to_string())))
+    rules.try_for_each(|(i, rule)| {
+        rule.check_referenced_fields(schema, is_object, &path.key(&i.to_string()))
+    })
 }
 
 /// Checks that each key of a keyed list is an item property that is required or has a default.
@@ -75,7 +79,9 @@ fn check_list_map_keys(
     let property = |key: &String| item.and_then(|item| item.properties.get(key));
     if keys.iter().any(|key| property(key).is_none()) {
         let detail = "entries must all be names of item properties";
-        return Err(path.child("x-kubernetes-list-map-keys").invalid(keys.to_vec(), detail));
+        return Err(path
+            .child_field("x-kubernetes-list-map-keys")
+            .invalid_error(keys.to_vec(), detail));
     }
     let required = |key: &String| item.is_some_and(|item| item.limits.required.contains(key));
     let missing = keys.iter().find(|key| {
@@ -85,10 +91,15 @@ fn check_list_map_keys(
     let Some(key) = missing else { return Ok(()) };
     let detail = "this property is in x-kubernetes-list-map-keys, so it must have a default or be \
                   a required property";
-    Err(path.child("items").child("properties").key(key).child("default").required(detail))
+    Err(path
+        .child_field("items")
+        .child_field("properties")
+        .key(key)
+        .child_field("default")
+        .required_error(detail))
 }
 
-fn check_default(schema: &Schema, path: &SchemaPath) -> SchemaResult<()> {
+fn check_default_is_valid(schema: &Schema, path: &SchemaPath) -> SchemaResult<()> {
     let Some(default) = &schema.default else {
         return Ok(());
     };
@@ -96,6 +107,6 @@ fn check_default(schema: &Schema, path: &SchemaPath) -> SchemaResult<()> {
     defaults::apply_defaults(&mut filled, schema);
     match values::validate(&filled, None, schema).into_iter().next() {
         None => Ok(()),
-        Some(error) => Err(path.child("default").prefix_error(error)),
+        Some(error) => Err(path.child_field("default").locate_field_error(error)),
     }
 }

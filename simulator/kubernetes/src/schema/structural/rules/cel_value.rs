@@ -43,66 +43,70 @@ const RESERVED_WORDS: &[&str] = &[
 
 /// Converts a whole Kubernetes object to CEL. `apiVersion`, `kind`, `metadata.name` and `metadata.generateName` are
 /// included even if `schema` does not declare them.
-pub(super) fn from_object(object: &Value, schema: &Schema) -> CelValue {
+pub(super) fn resource_to_cel(object: &Value, schema: &Schema) -> CelValue {
     let Value::Object(fields) = object else {
-        return from_json(object, Some(schema));
+        return json_to_cel(object, Some(schema));
     };
-    let mut map = struct_fields(object, schema);
+    let mut map = declared_fields_to_cel(object, schema);
     for name in ["apiVersion", "kind"] {
         if let Some(value) = fields.get(name) {
-            map.insert(string_key(name), from_json(value, None));
+            map.insert(cel_string_key(name), json_to_cel(value, None));
         }
     }
     if let Some(metadata) = fields.get("metadata") {
-        let field = |name: &str| Some((string_key(name), from_json(metadata.get(name)?, None)));
+        let field =
+            |name: &str| Some((cel_string_key(name), json_to_cel(metadata.get(name)?, None)));
         let visible = ["name", "generateName"].into_iter().filter_map(field);
-        map.insert(string_key("metadata"), to_map(visible.collect()));
+        map.insert(cel_string_key("metadata"), to_cel_map(visible.collect()));
     }
-    to_map(map)
+    to_cel_map(map)
 }
 
 /// Converts a JSON value. Without a schema, the CEL type is inferred from the JSON type.
-pub(super) fn from_json(value: &Value, schema: Option<&Schema>) -> CelValue {
+pub(super) fn json_to_cel(value: &Value, schema: Option<&Schema>) -> CelValue {
     let kind = schema.and_then(|schema| schema.kind);
     match value {
         Value::Null => CelValue::Null,
         Value::Bool(value) => CelValue::Bool(*value),
         Value::Number(number) => from_number(number, kind),
-        Value::String(text) => from_string(text, schema),
+        Value::String(text) => string_to_cel(text, schema),
         Value::Array(items) => {
             let below = schema.and_then(|schema| schema.items.as_deref());
-            let items = items.iter().map(|item| from_json(item, below));
+            let items = items.iter().map(|item| json_to_cel(item, below));
             CelValue::List(Arc::new(items.collect()))
         }
         Value::Object(fields) => match schema {
-            Some(schema) if !schema.properties.is_empty() => to_map(struct_fields(value, schema)),
+            Some(schema) if !schema.properties.is_empty() => {
+                to_cel_map(declared_fields_to_cel(value, schema))
+            }
             _ => {
                 let below = schema.and_then(|schema| schema.entries.schema());
-                let entries = fields.iter().map(|(k, v)| (string_key(k), from_json(v, below)));
-                to_map(entries.collect())
+                let entries =
+                    fields.iter().map(|(k, v)| (cel_string_key(k), json_to_cel(v, below)));
+                to_cel_map(entries.collect())
             }
         },
     }
 }
 
-pub(super) fn to_optional(value: Option<CelValue>) -> CelValue {
+pub(super) fn to_cel_optional(value: Option<CelValue>) -> CelValue {
     let optional = value.map_or_else(OptionalValue::none, OptionalValue::of);
     CelValue::Opaque(Arc::new(optional))
 }
 
-fn struct_fields(value: &Value, schema: &Schema) -> HashMap<Key, CelValue> {
+fn declared_fields_to_cel(value: &Value, schema: &Schema) -> HashMap<Key, CelValue> {
     let fields = value.as_object().into_iter().flatten().filter_map(|(name, value)| {
         let below = schema.properties.get(name)?;
-        Some((string_key(&escape_field_name(name)), from_json(value, Some(below))))
+        Some((cel_string_key(&escape_field_name(name)), json_to_cel(value, Some(below))))
     });
     fields.collect()
 }
 
-fn to_map(map: HashMap<Key, CelValue>) -> CelValue {
+fn to_cel_map(map: HashMap<Key, CelValue>) -> CelValue {
     CelValue::Map(Map { map: Arc::new(map) })
 }
 
-fn string_key(name: &str) -> Key {
+fn cel_string_key(name: &str) -> Key {
     Key::String(Arc::new(name.to_owned()))
 }
 
@@ -114,7 +118,7 @@ fn from_number(number: &serde_json::Number, kind: Option<JsonType>) -> CelValue 
     }
 }
 
-fn from_string(text: &str, schema: Option<&Schema>) -> CelValue {
+fn string_to_cel(text: &str, schema: Option<&Schema>) -> CelValue {
     let given = text;
     let text = Arc::new(text.to_owned());
     let format = schema.and_then(|schema| schema.limits.format);

@@ -15,22 +15,22 @@ use kube_cel::cel::{
 };
 
 /// The names of CEL's basic types, which a rule can use as values, as in `type(self) == string`.
-const TYPE_NAMES: [&str; 10] =
+const CEL_TYPE_NAMES: [&str; 10] =
     ["bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"];
 
 const TIMESTAMP_TYPE: &str = "google.protobuf.Timestamp";
 const DURATION_TYPE: &str = "google.protobuf.Duration";
 
-pub(super) fn register(context: &mut Context<'_>) {
-    for name in TYPE_NAMES {
-        context.add_variable_from_value(name, type_value(name));
+pub(super) fn register_types_and_conversions(context: &mut Context<'_>) {
+    for name in CEL_TYPE_NAMES {
+        context.add_variable_from_value(name, cel_type_value(name));
     }
     let times = [("Timestamp", TIMESTAMP_TYPE), ("Duration", DURATION_TYPE)];
-    let times = times.map(|(short, name)| (short, type_value(name)));
+    let times = times.map(|(short, name)| (short, cel_type_value(name)));
     let protobuf = cel_map([("protobuf", cel_map(times))]);
     context.add_variable_from_value("google", protobuf);
     context.add_function("type", |This(value): This<Value>| {
-        Ok::<_, ExecutionError>(type_value(cel_type_name(&value)))
+        Ok::<_, ExecutionError>(cel_type_value(cel_type_name(&value)))
     });
     context.add_function("dyn", |This(value): This<Value>| Ok::<_, ExecutionError>(value));
     context.add_function("bool", |This(value): This<Value>| to_bool(value));
@@ -47,7 +47,7 @@ pub(super) fn register(context: &mut Context<'_>) {
     context.add_function("int", |This(value): This<Value>| to_int(value));
 }
 
-fn type_value(name: &str) -> Value {
+fn cel_type_value(name: &str) -> Value {
     Value::String(Arc::new(name.to_owned()))
 }
 

@@ -40,7 +40,7 @@ fn infer_schema<'a>(
         }
         Expr::Select(select) => {
             if let Some((schema, object)) = visit(&select.operand)? {
-                return select_field(schema, object, &select.field);
+                return infer_selected_field_type(schema, object, &select.field);
             }
         }
         Expr::Call(call) => {
@@ -50,7 +50,7 @@ fn infer_schema<'a>(
                 (call.func_name.as_str(), operands.first())
             {
                 let below = schema.items.as_deref().or(schema.entries.schema());
-                return Ok(below.and_then(infer_field_type));
+                return Ok(below.and_then(schema_to_inferred_type));
             }
         }
         Expr::List(list) => list.elements.iter().try_for_each(|expr| visit(expr).map(drop))?,
@@ -69,11 +69,11 @@ fn infer_schema<'a>(
     Ok(None)
 }
 
-fn infer_field_type(schema: &Schema) -> InferredType<'_> {
+fn schema_to_inferred_type(schema: &Schema) -> InferredType<'_> {
     Some((schema, schema.embedded_resource))
 }
 
-fn select_field<'a>(
+fn infer_selected_field_type<'a>(
     schema: &'a Schema,
     object: bool,
     name: &str,
@@ -84,7 +84,7 @@ fn select_field<'a>(
     let mut properties = schema.properties.iter();
     let property = properties.find(|(field, _)| cel_value::escape_field_name(field) == name);
     if let Some(below) = property.map(|(_, below)| below).or(schema.entries.schema()) {
-        return Ok(infer_field_type(below));
+        return Ok(schema_to_inferred_type(below));
     }
     if schema.kind != Some(JsonType::Object) || schema.properties.is_empty() {
         return Ok(None);

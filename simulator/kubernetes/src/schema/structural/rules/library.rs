@@ -9,31 +9,31 @@ use simulator_net::determinism::run_with_fixed_entropy;
 use super::conversions;
 
 /// A CEL context with all supported functions. It is shared because building it is slower than evaluating most rules.
-pub(super) static BASE_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
+pub(super) static CEL_FUNCTIONS_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
     run_with_fixed_entropy(|| {
         let mut context = Context::default().with_all();
-        conversions::register(&mut context);
+        conversions::register_types_and_conversions(&mut context);
         context
     })
 });
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MissingFunction {
+pub(super) enum UnavailableCelFunction {
     /// A real API server has the function, but the simulator does not model it.
     NotModelled,
     /// Neither the simulator nor a real API server has the function.
     Unknown,
 }
 
-pub(super) fn check_function(function: &str) -> Result<(), MissingFunction> {
+pub(super) fn check_function_supported(function: &str) -> Result<(), UnavailableCelFunction> {
     // Operator names start with a symbol.
     let operator = !function.starts_with(|c: char| c.is_ascii_alphabetic());
     if operator || SUPPORTED_FUNCTIONS.contains(&function) {
         Ok(())
     } else if UNMODELLED_FUNCTIONS.contains(&function) {
-        Err(MissingFunction::NotModelled)
+        Err(UnavailableCelFunction::NotModelled)
     } else {
-        Err(MissingFunction::Unknown)
+        Err(UnavailableCelFunction::Unknown)
     }
 }
 

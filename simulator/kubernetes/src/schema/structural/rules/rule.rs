@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     cel_value, fields,
-    library::{self, BASE_CONTEXT},
+    library::{self, CEL_FUNCTIONS_CONTEXT},
 };
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
@@ -46,9 +46,9 @@ impl RuleInput<'_> {
     fn cel_values(&self) -> &(CelValue, Option<CelValue>) {
         let convert = |value| {
             if self.is_object {
-                cel_value::from_object(value, self.schema)
+                cel_value::resource_to_cel(value, self.schema)
             } else {
-                cel_value::from_json(value, Some(self.schema))
+                cel_value::json_to_cel(value, Some(self.schema))
             }
         };
         self.converted.get_or_init(|| (convert(self.value), self.old.map(convert)))
@@ -65,19 +65,19 @@ impl Rule {
         let text = |name| rule.get(name).and_then(Value::as_str).unwrap_or_default().trim();
         let source = text("rule");
         if source.is_empty() {
-            return Err(path.child("rule").required("rule is not specified"));
+            return Err(path.child_field("rule").required_error("rule is not specified"));
         }
-        let program = compile(source, rule, &path.child("rule"))?;
+        let program = compile_cel_rule(source, rule, &path.child_field("rule"))?;
         let message_expression = match text("messageExpression") {
             "" => None,
-            source => Some(compile(source, rule, &path.child("messageExpression"))?),
+            source => Some(compile_cel_rule(source, rule, &path.child_field("messageExpression"))?),
         };
         Ok(Self {
             rule: source.to_owned(),
             message: text("message").to_owned(),
             message_expression,
             kind: parse_reason(text("reason"), path)?,
-            field_path: normalize_path(text("fieldPath")),
+            field_path: field_path_for_errors(text("fieldPath")),
             optional_old_self: rule.get("optionalOldSelf") == Some(&Value::Bool(true)),
             uses_old_self: program.references().has_variable("oldSelf"),
             program,
@@ -85,7 +85,7 @@ impl Rule {
         })
     }
 
-    pub(crate) fn check_fields(
+    pub(crate) fn check_referenced_fields(
         &self,
         schema: &Schema,
         is_object: bool,
@@ -96,7 +96,7 @@ impl Rule {
             return Ok(());
         }
         fields::check_rule(self.program.expression(), schema, is_object).map_err(|detail| {
-            path.child("rule").invalid_verbatim(format_rule(&self.source), detail)
+            path.child_field("rule").invalid_verbatim(format_rule(&self.source), detail)
         })
     }
 
@@ -105,7 +105,7 @@ impl Rule {
             return None;
         }
         let kind = subject.schema.kind.map_or("", |kind| kind.name());
-        let context = self.build_context(subject);
+        let context = self.bind_self_and_old_self(subject);
         let path = subject.path;
         match self.program.execute(&context) {
             Ok(CelValue::Bool(true)) => None,
@@ -126,12 +126,12 @@ impl Rule {
         }
     }
 
-    fn build_context(&self, subject: &RuleInput<'_>) -> Context<'static> {
+    fn bind_self_and_old_self(&self, subject: &RuleInput<'_>) -> Context<'static> {
         let (value, old) = subject.cel_values().clone();
-        let mut context = BASE_CONTEXT.new_inner_scope();
+        let mut context = CEL_FUNCTIONS_CONTEXT.new_inner_scope();
         context.add_variable_from_value("self", value);
         if self.optional_old_self {
-            context.add_variable_from_value("oldSelf", cel_value::to_optional(old));
+            context.add_variable_from_value("oldSelf", cel_value::to_cel_optional(old));
         } else if let Some(old) = old {
             context.add_variable_from_value("oldSelf", old);
         }
@@ -155,20 +155,21 @@ impl Rule {
     }
 }
 
-fn compile(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
+fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
     let program = Program::compile(source).map_err(|error| {
         path.invalid_verbatim(format_rule(rule), format!("compilation failed: {error}"))
     })?;
     let references = program.references();
     let mut called: Vec<&str> = references.functions();
     called.sort_unstable();
-    let unknown = called.iter().find_map(|name| Some((name, library::check_function(name).err()?)));
+    let unknown =
+        called.iter().find_map(|name| Some((name, library::check_function_supported(name).err()?)));
     match unknown {
         None => Ok(program),
-        Some((name, library::MissingFunction::NotModelled)) => {
-            Err(path.not_modelled(format!("the CEL function {name:?}")))
+        Some((name, library::UnavailableCelFunction::NotModelled)) => {
+            Err(path.not_modelled_error(format!("the CEL function {name:?}")))
         }
-        Some((name, library::MissingFunction::Unknown)) => {
+        Some((name, library::UnavailableCelFunction::Unknown)) => {
             let detail = format!("compilation failed: undeclared reference to '{name}'");
             Err(path.invalid_verbatim(format_rule(rule), detail))
         }
@@ -195,11 +196,13 @@ fn parse_reason(reason: &str, path: &SchemaPath) -> SchemaResult<ErrorKind> {
         [ErrorKind::Duplicate, ErrorKind::Forbidden, ErrorKind::Invalid, ErrorKind::Required];
     let reason = if reason.is_empty() { ErrorKind::Invalid.reason() } else { reason };
     let kind = kinds.into_iter().find(|kind| kind.reason() == reason);
-    kind.ok_or_else(|| path.child("reason").unsupported(reason, &kinds.map(ErrorKind::reason)))
+    kind.ok_or_else(|| {
+        path.child_field("reason").unsupported_value_error(reason, &kinds.map(ErrorKind::reason))
+    })
 }
 
 /// Converts a rule's `fieldPath` to the form used in errors: `.a.b['c']` becomes `a.b[c]`.
-fn normalize_path(path: &str) -> String {
+fn field_path_for_errors(path: &str) -> String {
     let path = path.strip_prefix('.').unwrap_or(path);
     path.replace("['", "[").replace("']", "]")
 }

@@ -7,7 +7,7 @@ use serde_json::{Number, Value};
 use super::CheckResults;
 use crate::schema::structural::{
     field_error::{ErrorKind, FieldError, FieldPath},
-    schema::{Bound, ValueConstraints},
+    schema::{NumericBound, ValueConstraints},
 };
 
 fn invalid_value_error(path: &FieldPath, value: impl Into<Value>, what: &str) -> FieldError {
@@ -17,14 +17,14 @@ fn invalid_value_error(path: &FieldPath, value: impl Into<Value>, what: &str) ->
 
 impl ValueConstraints {
     pub(super) fn check_string(&self, text: &str, path: &FieldPath, outcome: &mut CheckResults) {
-        outcome.add_check(self.check_length_and_pattern(text, path));
+        outcome.record_check_result(self.check_length_and_pattern(text, path));
         if let Some(format) = self.format {
             let error = || {
                 let name = path.as_str();
                 let detail = format!("{name} in body must be of type {}: {text:?}", format.name);
                 FieldError::new(path, ErrorKind::TypeInvalid, text, detail)
             };
-            outcome.add_check((!format.accepts(text)).then(error));
+            outcome.record_check_result((!format.accepts(text)).then(error));
         }
     }
 
@@ -53,17 +53,20 @@ impl ValueConstraints {
         let error = |what: String| invalid_value_error(path, Value::Number(number.clone()), &what);
         if let Some(factor) = self.multiple_of {
             let off = (value / factor).fract() != 0.0;
-            outcome.add_check(off.then(|| error(format!("be a multiple of {factor}"))));
+            outcome.record_check_result(off.then(|| error(format!("be a multiple of {factor}"))));
         }
-        if let Some(Bound { value: max, exclusive }) = self.maximum {
+        if let Some(NumericBound { value: max, exclusive }) = self.maximum {
             let above = value > max || (exclusive && value >= max);
             let or_equal = if exclusive { "" } else { " or equal to" };
-            outcome.add_check(above.then(|| error(format!("be less than{or_equal} {max}"))));
+            outcome
+                .record_check_result(above.then(|| error(format!("be less than{or_equal} {max}"))));
         }
-        if let Some(Bound { value: min, exclusive }) = self.minimum {
+        if let Some(NumericBound { value: min, exclusive }) = self.minimum {
             let below = value < min || (exclusive && value <= min);
             let or_equal = if exclusive { "" } else { " or equal to" };
-            outcome.add_check(below.then(|| error(format!("be greater than{or_equal} {min}"))));
+            outcome.record_check_result(
+                below.then(|| error(format!("be greater than{or_equal} {min}"))),
+            );
         }
     }
 
@@ -84,10 +87,10 @@ impl ValueConstraints {
     pub(super) fn check_item_count(&self, size: u64, path: &FieldPath, outcome: &mut CheckResults) {
         if let Some(min) = self.min_items {
             let error = || invalid_value_error(path, size, &format!("have at least {min} items"));
-            outcome.add_check((size < min).then(error));
+            outcome.record_check_result((size < min).then(error));
         }
         if let Some(max) = self.max_items {
-            outcome.add_check((size > max).then(|| too_many_error(path, size, max)));
+            outcome.record_check_result((size > max).then(|| too_many_error(path, size, max)));
         }
     }
 
@@ -100,10 +103,10 @@ impl ValueConstraints {
         if let Some(min) = self.min_properties {
             let error =
                 || invalid_value_error(path, size, &format!("have at least {min} properties"));
-            outcome.add_check((size < min).then(error));
+            outcome.record_check_result((size < min).then(error));
         }
         if let Some(max) = self.max_properties {
-            outcome.add_check((size > max).then(|| too_many_error(path, size, max)));
+            outcome.record_check_result((size > max).then(|| too_many_error(path, size, max)));
         }
     }
 }
