@@ -152,7 +152,7 @@ fn generate_steps(
     // A random step can duplicate a theme's step, and step titles must be unique.
     for later in 1..steps.len() {
         if steps[..later].iter().any(|it| it.title == steps[later].title) {
-            steps[later].title.push_str(", once more");
+            steps[later].title.push_str(" (repeated)");
         }
     }
     steps
@@ -206,22 +206,22 @@ mod tests {
     fn nearly_every_scenario_exercises_its_theme() {
         // One marker per theme, in the order of `THEMES`; `|` separates alternatives.
         let signs: [&str; THEME_COUNT] = [
-            "back to an earlier state",
-            "back to a moment",
-            "a survivor that has fallen behind",
-            "everything is lost",
-            "beside its volumes",
+            "in-place restore",
+            "point-in-time recovery",
+            "recover from a lagging member",
+            "recreate from a backup",
+            "recreate with retained PVCs",
             "the database is full",
-            "no eviction now",
-            "step \"join\"",
-            "out and in again",
+            "the PDB blocks an eviction",
+            "step \"join an external cluster\"",
+            "migrate out and back",
             "require TLS|serve clients|with cert-manager",
-            "another authority|rotate the issuer's CA",
+            "CA rotation|rotate the issuer's CA",
             "create an EtcdUser",
             "expect a drill passes",
-            "step \"paused\"",
-            "restarts wait|require approval",
-            "somebody errs",
+            "step \"pause and resume\"",
+            "restarts need approval|require approval",
+            "the user makes a mistake",
         ];
         for (index, sign) in signs.into_iter().enumerate() {
             let seeds = (1..=THEME_COUNT as u64 * 30).filter(|seed| theme_index(*seed) == index);

@@ -82,7 +82,7 @@ impl ScenarioGenerator {
         }
         instructions.extend(wait_instruction(20_000));
         self.push_convergence_checks(&mut instructions, false);
-        Step { title: "somebody errs".to_owned(), instructions }
+        Step { title: "the user makes a mistake".to_owned(), instructions }
     }
 
     /// Generates a step that backs up the cluster, deletes it with its volumes, and recreates it from the backup under
@@ -103,7 +103,7 @@ impl ScenarioGenerator {
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
         }
-        Step { title: "everything is lost".to_owned(), instructions }
+        Step { title: "recreate from a backup".to_owned(), instructions }
     }
 
     /// Generates a step that deletes the cluster and recreates it under faults. The new cluster must refuse to
@@ -119,7 +119,7 @@ impl ScenarioGenerator {
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("EarlierClusterKept"));
-        Step { title: "beside its volumes".to_owned(), instructions }
+        Step { title: "recreate with retained PVCs".to_owned(), instructions }
     }
 
     pub(in crate::fuzz) fn in_place_restore_step(&mut self) -> Step {
@@ -138,7 +138,7 @@ impl ScenarioGenerator {
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
         }
-        Step { title: "back to an earlier state".to_owned(), instructions }
+        Step { title: "in-place restore".to_owned(), instructions }
     }
 
     /// Generates a step that deletes all keys and then performs a point-in-time recovery under faults.
@@ -161,7 +161,7 @@ impl ScenarioGenerator {
         push_heal_all_faults(&mut instructions);
         instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
         self.push_convergence_checks(&mut instructions, false);
-        Step { title: "back to a moment".to_owned(), instructions }
+        Step { title: "point-in-time recovery".to_owned(), instructions }
     }
 
     /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. After the quorum recovery, the
@@ -183,7 +183,7 @@ impl ScenarioGenerator {
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
         push_heal_all_faults(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
-        let recovery = Step { title: "a survivor that has fallen behind".to_owned(), instructions };
+        let recovery = Step { title: "recover from a lagging member".to_owned(), instructions };
         vec![recovery, self.point_in_time_recovery_step(), self.final_step()]
     }
 

@@ -44,7 +44,7 @@ impl ScenarioGenerator {
         instructions.extend(self.random_wait());
         instructions.push(RESUME.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
-        Step { title: "paused".to_owned(), instructions }
+        Step { title: "pause and resume".to_owned(), instructions }
     }
 
     /// Generates a step in which a spec edit's restarts wait for the user's approval, and then roll out under faults.
@@ -57,7 +57,7 @@ impl ScenarioGenerator {
         instructions.push(APPROVE_RESTARTS.to_instruction());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_convergence_checks(&mut instructions, true);
-        Step { title: "restarts wait".to_owned(), instructions }
+        Step { title: "restarts need approval".to_owned(), instructions }
     }
 
     /// Generates a step in which the PodDisruptionBudget blocks a rollout, because the kubelet of member 0 is stopped.
@@ -72,7 +72,7 @@ impl ScenarioGenerator {
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("DisruptionBudgetSpent"));
-        Some(Step { title: "no eviction now".to_owned(), instructions })
+        Some(Step { title: "the PDB blocks an eviction".to_owned(), instructions })
     }
 
     /// Generates a step that rotates the CA under faults, as after a key leak. Members keep restarting afterwards, so
@@ -92,7 +92,7 @@ impl ScenarioGenerator {
         }
         let count = self.desired_size();
         instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
-        Step { title: "another authority".to_owned(), instructions }
+        Step { title: "CA rotation".to_owned(), instructions }
     }
 
     fn random_wait(&mut self) -> Option<Instruction> {

@@ -29,7 +29,7 @@ impl ScenarioGenerator {
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
         instructions.push(JOIN_EXTERNAL_CLUSTER.to_instruction());
         self.push_external_member_removal(&mut instructions);
-        Step { title: "join".to_owned(), instructions }
+        Step { title: "join an external cluster".to_owned(), instructions }
     }
 
     /// Generates a step that adds external members, scales the EtcdCluster to 0, and then moves back, all under faults.
@@ -45,7 +45,7 @@ impl ScenarioGenerator {
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
         self.push_action(&mut instructions, SCALE.with_args([SlotValue::Number(size)]));
         self.push_external_member_removal(&mut instructions);
-        Step { title: "out and in again".to_owned(), instructions }
+        Step { title: "migrate out and back".to_owned(), instructions }
     }
 
     /// Appends instructions that wait for the join to finish, remove the external members, and check that no write was
