@@ -42,7 +42,7 @@ Exit codes:
    0  pass: all expectations were met
    1  safety: an invariant was violated
    2  liveness: an expectation was not met in time, or stopped being met
-   3  crash: the operator, the world or the run itself ended unexpectedly
+   3  crash: the operator, the test environment or the run ended unexpectedly
    4  nondeterminism: the same seed gave different runs
    5  undecided: nothing failed, but a check could not reach a decision
   64  bad input: the command line or a scenario file is invalid, or names something that is missing

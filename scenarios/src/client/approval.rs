@@ -38,7 +38,7 @@ impl User {
     async fn read_requested_approval(&self, cluster: &str) -> UserResult<ApprovalAnnotation> {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         parse_approval(&found.data["status"]).ok_or_else(|| WorldOperationError::Kubernetes {
-            doing: "find the approval that the status requests".to_owned(),
+            doing: "find an approval request in the status".to_owned(),
             why: "no condition message contains a `kubectl annotate` command".to_owned(),
         })
     }

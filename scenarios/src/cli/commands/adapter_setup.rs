@@ -26,8 +26,8 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     if let Some(entry) = find_invalid_cannot_entry(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
-            "{path}: the `cannot` entry `{entry}` does not match the start of any sentence: \
-             `scenarios language` lists all sentences"
+            "{path}: the `cannot` entry `{entry}` is not the start of any scenario sentence; \
+             see `scenarios language`"
         )));
     }
     Ok(Arc::new(adapter))
@@ -40,7 +40,7 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
     match (options.world, &options.kube.operator, kube_args.first()) {
         (WorldKind::Sim, ..) => {
-            Err(bad_input("an external operator cannot run in virtual time: remove `--world sim`"))
+            Err(bad_input("--adapter runs an operator in real time: remove `--world sim`"))
         }
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input(

@@ -103,7 +103,7 @@ fn plan_runs(
     scenarios: &[NamedScenario],
 ) -> Result<(Vec<ScoreCard>, Vec<PlannedRun>), CommandError> {
     if options.operator.len() != options.adapter.len() {
-        return Err(bad_input("each --operator requires one --adapter"));
+        return Err(bad_input("give one --adapter for each --operator"));
     }
     let (mut cards, mut runs) = (Vec::new(), Vec::new());
     for (index, path) in options.adapter.iter().enumerate() {

@@ -34,7 +34,7 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     publish_summary(&options.out, &page)?;
     if verdict != Verdict::Pass {
         // The campaign's last line covers only the generated scenarios.
-        println!("FAILED  not all scenario files passed: see the output before fuzzing");
+        println!("FAILED  some scenario files did not pass: see above, before `fuzzing for`");
     }
     println!("the reports are in {}: start with summary.md", options.out.display());
     match campaign.stopped {

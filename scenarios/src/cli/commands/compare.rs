@@ -54,7 +54,7 @@ impl SoakRun {
         let read_error = |why: String| {
             let folder = folder.display();
             bad_input(format!(
-                "failed to read the soak in {folder}: {why}\n  give the folders of two runs \
+                "failed to read the soak run in {folder}: {why}\n  give the folders of two runs \
                  of `scenarios soak --out FOLDER`"
             ))
         };
@@ -69,7 +69,7 @@ impl SoakRun {
             found.next_back().cloned()
         };
         let report = last(&["report", "end"]);
-        let report = report.ok_or_else(|| read_error("there is no report yet".to_owned()))?;
+        let report = report.ok_or_else(|| read_error("soak.jsonl has no report yet".to_owned()))?;
         let verdict = last(&["verdict"]).unwrap_or_default();
         Ok(Self { begin: soak[0].clone(), last: report, verdict })
     }

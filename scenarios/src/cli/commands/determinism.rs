@@ -42,7 +42,7 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
         }
     }
     println!(
-        "PASS  {}: {} seeds, each with a distinct trace that a second process reproduced",
+        "PASS  {}: {} seeds gave different traces, and a second process reproduced each one",
         options.scenario, options.seeds
     );
     Ok(Verdict::Pass)
@@ -80,7 +80,7 @@ fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> 
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
-        let reason = document["runs"][0]["reason"].as_str().unwrap_or("it printed no report");
+        let reason = document["runs"][0]["reason"].as_str().unwrap_or("the run printed no report");
         failed_to_error(format!("get a trace of seed {seed}: {}: {reason}", output.status))
     })
 }

@@ -184,11 +184,12 @@ fn print_language_reference() {
         "MEMBER and PEER are `the leader`, `a follower`, `a learner` or `member N` (N starts at 0)."
     );
     println!(
-        "MEMBER may also be a group, in which each member is hit separately: `N followers`, `a \
-         majority` (with the leader), `a zone` (the leader's), `all members`."
+        "MEMBER may also be a group: `N followers`, `a majority` (includes the leader), `a zone` \
+         (the leader's zone) or `all members`. Each member gets its own fault."
     );
     println!(
-        "`any member` is chosen by the seed; add `or any member` to a role, such as `the leader`, as a fallback."
+        "The seed chooses `any member`. Add `or any member` to a role, such as `the leader`, in \
+         case no member has that role."
     );
     println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
     println!(

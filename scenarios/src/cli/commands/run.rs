@@ -115,8 +115,8 @@ fn plan_runs<'a>(
         let first = resolve_seed(options.seed, entry);
         let planted = resolve_planted_bug(options.planted, entry)?;
         if planted.is_some() && options.world != WorldKind::Sim {
-            let text = "error: planted bugs require `--world sim`: other worlds cannot alter the \
-                 operator's calls";
+            let text = "error: planted bugs require `--world sim`: only the simulator can alter \
+                 the operator's calls";
             return Err(CommandError::BadInput(text.to_owned()));
         }
         let seeds = first..=first.saturating_add(options.seeds - 1);
@@ -142,12 +142,12 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.etcd.is_some() && !process {
-        "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
+        "--etcd (the etcd binary) requires `--world process`; otherwise use --etcd-version"
     } else if options.etcd_version.is_some() && process {
         "--etcd-version does not apply to `--world process`, which runs the binary given by --etcd"
     } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
-        "--jobs and --timeout require `--world sim`: other worlds run in real time, within the \
-         scenario's own limits"
+        "--jobs and --timeout require `--world sim`: a real-time run is limited only by the \
+         timeouts in its scenario"
     } else if options.page.is_some() && options.seeds > 1 {
         "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {

@@ -65,7 +65,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!("  more often than in a fault-free run: {what}");
+                println!("  extra changes compared with a fault-free run: {what}");
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");

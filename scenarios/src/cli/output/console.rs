@@ -177,8 +177,8 @@ impl ConsoleReporter {
 fn traffic_summary(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
     Some(format!(
-        "clients: {} writes acknowledged, {} unknown; {} reads, {} without an answer; \
-         {} operations on shared keys, {} unknown; \
+        "clients: {} writes acknowledged, {} with unknown outcome; {} reads, {} unanswered; \
+         {} operations on shared keys, {} with unknown outcome; \
          longest time without an acknowledged write: {}",
         traffic.acknowledged,
         traffic.unknown,

@@ -43,7 +43,7 @@ pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
 fn known_failures_note(suite: &SuiteResult) -> String {
     match suite.known {
         0 => String::new(),
-        known => format!("{known} more are known failures.\n\n"),
+        known => format!("{known} other scenarios are known to fail.\n\n"),
     }
 }
 

@@ -110,8 +110,8 @@ impl<'a> PassabilityChecker<'a> {
         };
         if !is_in_order {
             return Err(
-                "the check must come after the user follows the status advice and the cluster \
-                 recovers and converges",
+                "the check comes too early; first follow the status advice, then expect recovery, \
+                 then convergence",
             );
         }
         if !self.obstacles.is_empty() {

@@ -89,7 +89,7 @@ impl ScoreCard {
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let gap = format!("; longest gap in writes {gap}");
-        let overcount = format!("; ready count too high for at most {false_for:.1} s");
+        let overcount = format!("; ready members overcounted for up to {false_for:.1} s");
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };

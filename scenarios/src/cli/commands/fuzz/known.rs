@@ -41,7 +41,7 @@ impl Campaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file}: ignoring its `known to fail` mark, because its verdict is {verdict}"
+                "{file}: marked `known to fail`, but the verdict is {verdict}; ignoring the mark"
             );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {

@@ -34,7 +34,7 @@ pub(super) enum ShardError {
         "shards {first} to {last} of {count} are missing; add their folders, or run them again"
     )]
     MissingRange { first: u64, last: u64, count: u64 },
-    #[error("{path} claims to be shard {shard}/{count}, which cannot exist; run that shard again")]
+    #[error("{path} has the invalid shard number {shard}/{count}; run that shard again")]
     InvalidNumber { path: PathBuf, shard: u64, count: u64 },
     #[error("shard {shard} is incomplete: {why}")]
     Incomplete { shard: String, why: &'static str },

@@ -93,7 +93,7 @@ impl SoakMetrics {
         for (name, help, count) in [
             (
                 "world_seconds",
-                "Duration of the checked client history, on the world's clock",
+                "Duration of the checked client history, in scenario time",
                 reached.world.as_secs(),
             ),
             ("episodes", "Completed fault episodes", reached.episodes),

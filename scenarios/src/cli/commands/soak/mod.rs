@@ -211,16 +211,16 @@ fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
 
 fn validate_options(options: &cli::SoakArgs) -> Result<(), CommandError> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
-        "--etcd sets the etcd binary for `--world process`; for other worlds use --etcd-version"
+        "--etcd (the etcd binary) requires `--world process`; otherwise use --etcd-version"
     } else if options.planted.is_some() && options.world != WorldKind::Sim {
         "planted bugs require `--world sim`"
     } else if options.metrics.is_some() && options.world == WorldKind::Process {
         "--metrics is unreachable inside the network namespace of `--world process`: read \
          soak.jsonl in --out instead"
     } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
-        "--days and --hours must add up to between 0 and 3650 days"
+        "the sum of --days and --hours must be between 0 and 3650 days"
     } else if options.days == 0.0 && options.hours == 0.0 {
-        "set the duration with --days or --hours, on the world's clock"
+        "set the duration with --days or --hours (simulated time with `--world sim`)"
     } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
         return Err(bad_input(format!("--backups: {why}")));
     } else {

@@ -203,7 +203,7 @@ impl<'a> SoakReporter<'a> {
         let mib =
             memory.map_or("? MiB".to_owned(), |kib| format!("{:.1} MiB", kib as f64 / 1024.0));
         let mut text = format!(
-            "{:>8} world time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
+            "{:>8} scenario time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
              verified, {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
              largest database {:.1} MiB, memory {mib}",
             format_duration(reached.world),
@@ -268,7 +268,7 @@ impl<'a> SoakReporter<'a> {
         }
         let (label, took) = (verdict.to_string().to_uppercase(), format_duration(took));
         let (seed, version) = (self.subject.seed, &self.subject.etcd_version);
-        text.push(format!("{label}  {took} world time, seed {seed}, etcd {version}"));
+        text.push(format!("{label}  {took} scenario time, seed {seed}, etcd {version}"));
         text.push(format!("reproduce: {}", self.subject.reproduce));
         self.log_and_print_record(&line, &text.join("\n"));
         Ok(verdict)

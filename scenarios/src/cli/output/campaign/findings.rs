@@ -11,6 +11,9 @@ use crate::fuzz::{
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_LISTED_SEEDS: usize = 50;
 
+const COVERAGE_INTRODUCTION: &str = "coverage of the operator's planner, which chooses the next \
+    action or waits (gaps are normal in a short campaign, and fail only with --require-coverage):";
+
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
     pub name: String,
@@ -90,13 +93,20 @@ fn format_seeds(seeds: &[u64]) -> String {
     }
 }
 
+fn format_run_counts(failed: u64, runs: u64) -> String {
+    match (failed, runs) {
+        (0, 0) => "no generated scenario finished".to_owned(),
+        _ => format!("{failed} of {runs} runs failed"),
+    }
+}
+
 pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> String {
     let KnownFailureCause { cause, file, note, .. } = known;
     let seeds = format_seeds(&known.seeds);
-    format!("known to fail: {note} ({file}): {}: {cause}; {seeds}", cause.verdict)
+    format!("known to fail: {note} ({file}); {} failure: {cause}; {seeds}", cause.verdict)
 }
 
-/// Returns one coverage line each for planner rules, actions, waiting reasons and faults.
+/// Returns an introduction, then one coverage line each for planner rules, actions, waiting reasons and faults.
 pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<String> {
     let sections = tally.coverage.coverage_by_category().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
@@ -116,9 +126,9 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
     let mut line =
         format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
-        line.push_str(&format!("; {} more were not yet due when a run failed", faults.not_due));
+        line.push_str(&format!("; {} more were due after their run had failed", faults.not_due));
     }
-    sections.into_iter().chain([line]).collect()
+    [COVERAGE_INTRODUCTION.to_owned()].into_iter().chain(sections).chain([line]).collect()
 }
 
 impl CampaignResult<'_> {
@@ -147,8 +157,7 @@ impl CampaignResult<'_> {
 
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
-        let mut parts =
-            vec![format!("{} of {} runs failed", tally.unexpected_failure_count(), tally.runs)];
+        let mut parts = vec![format_run_counts(tally.unexpected_failure_count(), tally.runs)];
         match group_by_cause(self.found).len() {
             0 => {}
             1 => parts.push("1 cause".to_owned()),
@@ -164,5 +173,16 @@ impl CampaignResult<'_> {
         }
         parts.extend(self.stopped.map(|signal| format!("stopped by {signal}")));
         parts.join(", ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_campaign_without_runs_says_that_none_finished() {
+        assert_eq!(format_run_counts(0, 0), "no generated scenario finished");
+        assert_eq!(format_run_counts(0, 3), "0 of 3 runs failed");
     }
 }

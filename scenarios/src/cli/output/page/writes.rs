@@ -28,7 +28,7 @@ pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let in_effect = plans.plans_in_effect();
     match join_deduplicated_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
         Some(rules) => Some(format!("during: {rules}")),
-        None => (!in_effect.is_empty()).then(|| "no rule was active".to_owned()),
+        None => (!in_effect.is_empty()).then(|| "no planner rule was active".to_owned()),
     }
 }
 
