@@ -103,7 +103,8 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
         return Ok(());
     }
     if user.impersonate.is_none() {
-        let why = "--as-group needs a Kubernetes user: add --as, or --kube-as after `shell`";
+        let why =
+            "--as-group needs a Kubernetes user: add --as (for the `shell` command, --kube-as)";
         return fail_with_message(why);
     }
     user.impersonate_groups = Some(options.impersonate_groups.clone());

@@ -109,8 +109,9 @@ impl Session {
             return PluginError::NoSuchCluster { namespace, name: name.to_owned() };
         }
         PluginError::Refused(format!(
-            "there is no EtcdCluster {name} in namespace {namespace}, but its PVCs still exist ({kept}): \
-             recreate the cluster to reuse them; see `kubectl etcd manual EarlierClusterKept`"
+            "there is no EtcdCluster {name} in namespace {namespace}, but its PVCs still exist \
+             ({kept}). To reuse them, recreate the cluster; see `kubectl etcd manual \
+             EarlierClusterKept`"
         ))
     }
 

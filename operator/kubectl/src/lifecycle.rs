@@ -25,8 +25,8 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError>
     session.annotate(name, PAUSED_ANNOTATION, Some("true")).await?;
     let resume = session.format_plugin_command("resume", name);
     Ok(format!(
-        "{name} is paused: the operator will not repair it or renew its certificates. To \
-         resume, run {resume}\n"
+        "{name} is paused: etcd keeps running, but the operator will not change or repair members, \
+         or renew certificates. To resume, run {resume}\n"
     ))
 }
 
@@ -36,7 +36,7 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError>
 /// Fails if the annotation cannot be removed.
 pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError> {
     session.annotate(name, PAUSED_ANNOTATION, None).await?;
-    Ok(format!("{name} is resumed: the operator manages it again\n"))
+    Ok(format!("{name} is no longer paused: the operator applies any pending changes\n"))
 }
 
 /// Fences a member if `stop` is true, or unfences it. A fenced member is stopped but keeps its pod and volume.
@@ -62,14 +62,14 @@ pub async fn fence(
         let unfence = session.format_plugin_command("unfence", &format!("{name} {member}"));
         return Ok(match stop {
             true => format!(
-                "{member} will stop as soon as the cluster can tolerate it{later}; its pod and \
-                 volume are kept. To start it again, run {unfence}\n"
+                "{member} will stop as soon as that is safe{later}. Its pod and volume are kept. \
+                 To start the member again, run {unfence}\n"
             ),
             false => format!("{member} will start again{later}\n"),
         });
     }
     fail_with_message(format!(
-        "every update of EtcdCluster {name} conflicted with another write; try again"
+        "failed to annotate EtcdCluster {name}: every attempt conflicted with another write; try again"
     ))
 }
 
@@ -101,7 +101,7 @@ fn updated_fence_annotation(
 }
 
 fn paused_message_suffix(cluster: &EtcdCluster) -> &'static str {
-    if cluster.is_paused() { ", once the cluster is resumed" } else { "" }
+    if cluster.is_paused() { ", but not until you resume the cluster" } else { "" }
 }
 
 /// Finds a member by its full name (`demo-1`) or its ordinal (`1`).
@@ -144,7 +144,7 @@ pub async fn restart(
     let later = paused_message_suffix(&cluster);
     Ok(match asked.as_slice() {
         [] => format!("{name} has no pods to restart\n"),
-        [one] => format!("{one} will restart as soon as the cluster can tolerate it{later}\n"),
+        [one] => format!("{one} will restart as soon as that is safe{later}\n"),
         all => format!("{} will restart one at a time{later}\n", all.join(", ")),
     })
 }

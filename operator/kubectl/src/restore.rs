@@ -68,8 +68,8 @@ pub async fn restore_with_timeout(
         ))
     })?;
     let prompt = format!(
-        "{name} in {}{to}. Its current data is backed up first; writes after that backup are \
-         lost, and the cluster is unavailable until the restore finishes",
+        "{name} in {}{to}. The operator backs up the current data first. Writes after that backup \
+         are lost, and the cluster is unavailable until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -79,7 +79,7 @@ pub async fn restore_with_timeout(
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.format_plugin_command("status", name);
     Ok(format!(
-        "the operator accepted the restore of {name}. {status} shows the progress. The operator backs up the current data first; restore that backup to undo the restore\n"
+        "the operator accepted the restore of {name}. Run {status} to follow the progress. To undo the restore, restore the backup that the operator takes first\n"
     ))
 }
 
@@ -110,8 +110,8 @@ fn describe_valid_point_in_time(
         target.parse().map_err(|it: InvalidRestoreTarget| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
-        let why = "point-in-time recovery needs spec.backup.continuous, which is not set: name an \
-             EtcdBackup or @latest";
+        let why = "point-in-time recovery needs spec.backup.continuous, which is not set: restore \
+             an EtcdBackup or @latest instead";
         return fail_with_message(why);
     }
     require_decryption_key_ref(cluster)?;
@@ -141,7 +141,7 @@ async fn describe_valid_backup_target(
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
-        let why = format!("EtcdBackup {backup} is not complete ({phase}) {why}");
+        let why = format!("EtcdBackup {backup} is not complete ({phase}). {why}");
         return fail_with_message(why);
     }
     let options = cluster.spec.backup.as_ref();

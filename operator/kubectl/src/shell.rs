@@ -115,7 +115,7 @@ async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(),
     }
     fail_with_message(format!(
         "{shell} sets ETCDCTL_ENDPOINTS to {actual:?} at startup, so etcdctl would connect to \
-         another cluster: pass the command directly, as in `kubectl etcd shell NAME -- etcdctl \
+         another cluster. Pass the command directly instead: `kubectl etcd shell NAME -- etcdctl \
          get / --prefix`"
     ))
 }

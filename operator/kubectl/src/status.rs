@@ -74,7 +74,8 @@ pub async fn cluster_status(session: &Session, name: &str) -> Result<String, Plu
     let cluster = session.get_cluster(name).await?;
     let status = cluster.status.clone().unwrap_or_default();
     let problems = problem_conditions(&status);
-    let mut text = format_conditions(&status, &problems, session.backend.clock.now());
+    let mut text = format_outdated_status_note(&cluster).unwrap_or_default();
+    text += &format_conditions(&status, &problems, session.backend.clock.now());
     let offers = crate::approve::pending_approvals(&status);
     if !offers.is_empty() {
         text += "Pending approvals\n";
@@ -90,6 +91,19 @@ pub async fn cluster_status(session: &Session, name: &str) -> Result<String, Plu
         text += &format_warning_events(session, name).await;
     }
     Ok(text)
+}
+
+/// Returns a note if the status describes an older generation of the spec.
+fn format_outdated_status_note(cluster: &EtcdCluster) -> Option<String> {
+    let current = cluster.metadata.generation?;
+    let observed = cluster.status.as_ref()?.observed_generation?;
+    // Kubernetes also raises the generation when a deletion starts.
+    (observed < current && cluster.metadata.deletion_timestamp.is_none()).then(|| {
+        format!(
+            "The conditions below describe an older spec (generation {observed}, now {current}). \
+             If this note persists, check that the operator is running, and read its log.\n\n"
+        )
+    })
 }
 
 fn format_conditions(
@@ -146,8 +160,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     match (explained, why) {
         (Ok(explanation), None) => explanation.to_string(),
         (_, why) => format!(
-            "Showing the members as last seen by the operator, because they could not be \
-             queried: {}\n{}",
+            "The members could not be queried: {}\nThe operator last reported:\n{}",
             why.unwrap_or_default(),
             members::format_member_table(session, cluster).await
         ),
@@ -205,7 +218,22 @@ fn event_timestamp(event: &Event) -> Option<Timestamp> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_cluster_object_name;
+    use super::*;
+
+    #[test]
+    fn a_status_for_an_older_spec_gets_a_note() {
+        let note = |observed: Option<i64>| {
+            let cluster = json!({
+                "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster", "spec": {},
+                "metadata": {"name": "demo", "generation": 3},
+                "status": {"observedGeneration": observed},
+            });
+            format_outdated_status_note(&serde_json::from_value(cluster).unwrap())
+        };
+        assert!(note(Some(2)).unwrap().contains("(generation 2, now 3)"));
+        assert_eq!(note(Some(3)), None);
+        assert_eq!(note(None), None);
+    }
 
     #[test]
     fn objects_of_a_cluster_with_a_longer_name_are_excluded() {

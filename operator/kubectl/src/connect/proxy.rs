@@ -6,7 +6,7 @@ use std::net::IpAddr;
 /// A proxy URL that the Kubernetes client cannot use. The message omits the URL, which may contain a password.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the proxy URL is invalid: write http://, https:// or socks5://HOST:PORT in HTTPS_PROXY, HTTP_PROXY or the kubeconfig's proxy-url, and percent-encode the password"
+    "the proxy URL is invalid: check HTTPS_PROXY, HTTP_PROXY and the kubeconfig's proxy-url. Start the URL with http://, https:// or socks5://, and percent-encode any password"
 )]
 pub(super) struct InvalidProxy;
 

@@ -25,12 +25,14 @@ use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_wa
 enum RestoreRequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
     AlreadyRunning,
-    #[error("no restore was requested, because the etcd cluster ID has changed; check the status")]
+    #[error(
+        "no restore was requested: the etcd cluster ID has changed; run `kubectl etcd status`"
+    )]
     ClusterReplaced,
     #[error("the EtcdCluster was deleted")]
     Deleted,
     #[error(
-        "no restore was requested: the status still reports an earlier request, which was withdrawn; check that the operator is running, and try again"
+        "no restore was requested: the status still shows an earlier request that was withdrawn. Check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]
