@@ -111,8 +111,8 @@ fn removed_field_message(field: &str) -> String {
         "set it in spec.podTemplate.spec of the EtcdCluster, if it is allowed there".to_owned()
     };
     format!(
-        "removed {field} from the StatefulSet's pod template, which the operator generates from \
-         the EtcdCluster: {place}"
+        "removed {field} from the StatefulSet's pod template, because the operator generates that \
+         template. To keep the field, {place}"
     )
 }
 

@@ -18,7 +18,7 @@ pub enum ReconcileFailed {
     Caches(#[from] CachesClosed),
     /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(
-        "planner bug: the safety audit rejected the plan: {0}; nothing was done, please report it"
+        "planner bug: the safety audit rejected the plan ({0}). The operator did not run the plan; please report this bug"
     )]
     Unsound(AuditFinding),
     /// The Lease was lost, so another operator may already be acting.

@@ -95,13 +95,14 @@ impl fmt::Display for ExitCause {
             }
             Self::DiskFull => "its volume is full, its data is there: raise spec.storage.size",
             Self::LeftBehind => {
-                "the cluster already runs a later minor release of etcd: set spec.version to a \
-                 version of the cluster's minor release"
+                "the cluster already runs a later minor release of etcd: set spec.version to that \
+                 minor release"
             }
             Self::Parted => {
                 "its Raft log has diverged from another member's, as happens when a volume is \
-                 restored from an older snapshot. Each may hold data that the other lacks, so \
-                 delete neither volume; reattach the original volume, or restore from a backup"
+                 restored from an older snapshot. Do not delete either member's volume: each may \
+                 hold data that the other lacks. Reattach the original volume, or restore from a \
+                 backup"
             }
             Self::NoAccess => {
                 "it cannot access its volume: permission denied; make the volume writable for \

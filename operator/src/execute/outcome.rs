@@ -38,14 +38,15 @@ pub enum DeferReason {
     /// The StorageClass or the API server rejected the volume expansion.
     #[error(
         "Kubernetes rejected the volume expansion: {0}; use a StorageClass with \
-         allowVolumeExpansion: true, or set spec.storage.size back to status.volumeSize"
+         allowVolumeExpansion: true, or set spec.storage.size back to the value of \
+         status.volumeSize"
     )]
     VolumeNotGrown(String),
     /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "no node can mount the volume, but its node or zone may come back; if the volume is \
-         permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod {pod}` to \
-         replace the member"
+        "no node can mount the volume, but the node or zone that holds it may come back. If the \
+         volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \
+         {pod}` to replace the member"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.

@@ -124,7 +124,7 @@ impl CrdMonitor {
             ),
             CrdState::Missing => format!("there is no CustomResourceDefinition {name}"),
             _ => format!(
-                "the CustomResourceDefinition {name} is older than this operator, and drops fields that it does not know from every object that is written"
+                "the CustomResourceDefinition {name} is older than this operator, so the API server drops newer fields on every write"
             ),
         };
         let desired = api::crds().into_iter().find(|crd| crd.name_any() == name);

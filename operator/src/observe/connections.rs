@@ -167,7 +167,7 @@ impl ConnectionPool {
     ) -> Result<(MemberClient, bool), String> {
         let describe = |error| format!("cannot connect: {}", error_chain_to_string(&error));
         let secure = async || {
-            let tls = self.tls.as_ref().ok_or("the operator has no certificate to connect with")?;
+            let tls = self.tls.as_ref().ok_or("the operator has no client certificate")?;
             let dialled = dial.dial_tls(address, CLIENT_PORT, tls).await;
             dialled.map(MemberClient::new).map_err(describe)
         };

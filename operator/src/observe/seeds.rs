@@ -61,7 +61,7 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
     let stripped = || {
         format!(
-            "its annotation {SEED_INPUTS_ANNOTATION} was removed: exempt seed pods from admission policies"
+            "its annotation {SEED_INPUTS_ANNOTATION} was removed: exempt seed pods (names ending in -seed) from admission policies"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);

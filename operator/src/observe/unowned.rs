@@ -67,8 +67,9 @@ impl OtherOperatorResources {
         let way = "save the existing cluster's data with `etcdctl snapshot save` and restore that file into an \
              EtcdCluster with another name (spec.bootstrap.restore)";
         let join = format!(
-            "create an EtcdCluster with another name that joins the existing cluster (spec.bootstrap.join, with \
-             the endpoint http://{name}-client.{namespace}.svc:2379), or {way}"
+            "create an EtcdCluster with another name that joins the existing cluster \
+             (spec.bootstrap.join, endpoint http://{name}-client.{namespace}.svc:2379). \
+             Alternatively, {way}"
         );
         match self {
             Self::Members => format!(
@@ -77,8 +78,8 @@ impl OtherOperatorResources {
             ),
             Self::Volumes(claims) => format!(
                 "{name} has PVCs created by another operator ({}), which are left unchanged. To \
-                 use them, start that operator again; to migrate, {way}. To ignore them and \
-                 start empty: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+                 use them, start that operator again. To migrate, {way}. To ignore them and start \
+                 empty: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
                  {START_EMPTY_ANNOTATION}={}`",
                 claims.join(", "),
                 Self::claim_prefix(name)
@@ -229,10 +230,9 @@ fn describe_if_unowned<K: Resource<DynamicType = ()>>(
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} with UID {uid}, which was deleted with \
-             `--cascade=orphan`: its members may still be running unmanaged; an EtcdCluster with \
-             another name can join them (spec.bootstrap.join) or restore a snapshot \
-             (spec.bootstrap.restore)",
+            "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
+             Its members may still be running unmanaged. An EtcdCluster with another name can join \
+             them (spec.bootstrap.join) or restore a snapshot (spec.bootstrap.restore)",
             identity.name
         ),
         (None, None) => "an unknown owner".to_owned(),

@@ -61,7 +61,8 @@ impl ExternalCertificate {
         let key = PrivateKeyDer::from_pem_slice(self.server.key.as_bytes());
         let key = key.map_err(|_| {
             if self.server.key.contains("ENCRYPTED") {
-                let why = "tls.key is encrypted: store it without a password, as `openssl pkey` writes it";
+                let why =
+                    "tls.key is encrypted: remove the password, for example with `openssl pkey`";
                 return TlsError::Unsound(why.to_owned());
             }
             TlsError::NotAKey("tls.key")
@@ -97,8 +98,8 @@ fn describe_verification_error(
         ),
         (
             "UnsupportedCertVersion",
-            "it is an X.509 version 1 certificate, which has no subject alternative names: sign \
-             it with extensions, as `openssl x509 -req -extfile` does",
+            "it is an X.509 version 1 certificate, which has no subject alternative names: reissue \
+             it with them, for example with `openssl x509 -req -extfile`",
         ),
         (
             "KeyMismatch",
@@ -151,7 +152,7 @@ pub(super) fn first_name_covered_by_cert(
         let expected = names.first().cloned().unwrap_or_default();
         if has.is_empty() {
             return Err(TlsError::Unsound(format!(
-                "it has no DNS names or IP addresses as subject alternative names (SANs), and clients ignore the common name: issue it with the SAN {expected}"
+                "it has no DNS or IP subject alternative names (SANs), and clients ignore the common name: reissue it with the SAN {expected}"
             )));
         }
         return Err(TlsError::Unsound(format!(

@@ -102,7 +102,7 @@ impl CertificateReconciler<'_> {
         let IssuerReference { kind, name: signer, .. } = issuer;
         let detail = pending.map_or("no status reported", |it| it.message.as_str());
         let why = format!(
-            "cert-manager has not signed Certificate {name} for {kind} {signer} yet: {detail}; \
+            "cert-manager has not signed Certificate {name} with {kind} {signer} yet: {detail}; \
              see `kubectl describe certificaterequests`"
         );
         let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;

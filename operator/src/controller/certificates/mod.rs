@@ -329,9 +329,9 @@ impl CertificateReconciler<'_> {
             let date = signers.clients.legacy_ca_rotation_time()?.strftime("%F");
             let secret = self.desired.identity.ca_secret_name();
             return Some(format!(
-                "many Java clients do not support the key type of the cluster's CA. The CA will \
-                 be replaced on {date}, or immediately if you delete Secret {secret}; \
-                 applications that do not reload their Secret are then rejected"
+                "many Java clients do not support the key type of the cluster's CA. The CA will be \
+                 replaced on {date}, or immediately if you delete Secret {secret}. After that, \
+                 etcd rejects applications that have not reloaded their client Secret"
             ));
         };
         if !tls.client_certificates || self.trusts_issuer.is_some() {
@@ -342,7 +342,7 @@ impl CertificateReconciler<'_> {
         Some(if are_accepted {
             format!(
                 "any certificate signed by {signer} is accepted as a client certificate; set \
-                 spec.tls.trustIssuerForClients to true to keep accepting such certificates, or to false to reject them"
+                 spec.tls.trustIssuerForClients to true to keep this, or to false to stop it"
             )
         } else {
             format!(
@@ -418,7 +418,7 @@ impl CertificateReconciler<'_> {
         name: &str,
     ) -> Result<Result<ExternalCertificate, String>, CertificateError> {
         let Some(secret) = self.namespaced_api::<Secret>().get_opt(name).await? else {
-            return Ok(Err(format!("Secret {name} is not there")));
+            return Ok(Err(format!("Secret {name} does not exist")));
         };
         Ok(self.validate_certificate_secret(name, &secret))
     }

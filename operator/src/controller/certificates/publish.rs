@@ -89,8 +89,8 @@ impl CertificateReconciler<'_> {
         let has = kept.as_ref().and_then(render::read_user_certificate);
         let pair = in_use.user_certificate(&user.name_any(), has, signers, self.now())?;
         let pair = pair.ok_or_else(|| {
-            let why = "the cluster's CA is about to be replaced: the user's certificate will be \
-                 issued afterwards";
+            let why = "the operator will issue this user's certificate after it has replaced the \
+                 cluster's CA";
             CertificateError::Refused(why.to_owned())
         })?;
         let rendered = render::etcd_user_secret(self.desired, user, &pair, in_use);

@@ -84,8 +84,8 @@ impl ReconcileRound<'_> {
             return Ok(true);
         }
         if !requires_certs && !users.is_empty() {
-            let why = "the cluster must require client certificates: set spec.tls of the EtcdCluster, \
-                 with mode Required";
+            let why = "EtcdUsers need client certificates: set spec.tls of the EtcdCluster, with \
+                 mode: Required and clientCertificates: true";
             let condition = UserCondition::not_ready("ClientCertificatesRequired", why);
             self.write_user_statuses(&users, &condition).await?;
             memory.record_user_sync(self.cluster, fingerprint, UserSyncOutcome::Settled);

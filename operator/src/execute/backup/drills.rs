@@ -28,7 +28,7 @@ use crate::{
 };
 
 const NO_BACKUP_FOR_DRILL_MESSAGE: &str =
-    "this cluster has no completed EtcdBackup for a restore drill; create a new backup";
+    "this cluster has no completed EtcdBackup for a drill (restore test); create a new backup";
 
 impl Executor<'_> {
     /// Starts a drill (restore test) of `backup`. Returns the status to record, which is `started` on success.
@@ -86,7 +86,7 @@ impl Executor<'_> {
             started.clone()
         } else {
             let why = format!(
-                "an EtcdCluster named {name} already exists and is not a drill of this cluster"
+                "an EtcdCluster named {name} already exists and is not a drill of this cluster; the drill needs that name"
             );
             failed(&backup, why)
         })

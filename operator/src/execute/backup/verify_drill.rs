@@ -94,7 +94,7 @@ impl Executor<'_> {
             DrillHashComparison::Same
         } else {
             DrillHashComparison::Differs(format!(
-                "the keys that were restored from {backup} are not those that were backed up: their hash at revision {revision} is {}, expected {hash}",
+                "the keys restored from {backup} are not those that were backed up: their hash at revision {revision} is {}, expected {hash}",
                 restored.hash
             ))
         })

@@ -196,8 +196,8 @@ fn parse_restore_annotation<'a>(
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
-            "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}: to restore an \
-             EtcdBackup in place, write {cluster}/NAME; for point-in-time recovery, write \
+            "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. To restore an \
+             EtcdBackup in place, write {cluster}/NAME. For point-in-time recovery, write \
              {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
         ))),
     }
@@ -526,7 +526,9 @@ impl RestoreResolver<'_> {
                 let phase = match phase {
                     BackupPhase::Pending => "Pending",
                     BackupPhase::Running => "Running",
-                    BackupPhase::Completed => "missing status.store or status.cluster",
+                    BackupPhase::Completed => {
+                        "Completed, but status.store or status.cluster is missing"
+                    }
                     BackupPhase::Failed => "Failed",
                 };
                 Err(format!("EtcdBackup {name} is not complete: its phase is {phase}").into())

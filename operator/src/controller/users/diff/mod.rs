@@ -96,8 +96,8 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
              set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "clients of etcd's JSON API, such as Patroni and APISIX, must now log in with a \
-         password and present json.crt from the cluster's client Secret";
+    let json = "clients of etcd's JSON API (such as Patroni and APISIX) now need both a password \
+         and the certificate json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }

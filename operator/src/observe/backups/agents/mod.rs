@@ -20,7 +20,7 @@ use crate::{
 
 /// Message for an etcd image that cannot restore backups because it lacks `etcdutl`.
 pub const NO_ETCDUTL_MESSAGE: &str =
-    "the image of the members has no etcdutl, without which no backup can be restored";
+    "the image of the members has no etcdutl, which is needed to restore a backup";
 
 /// The observed state of a run-to-completion agent pod, such as a backup or restore pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
