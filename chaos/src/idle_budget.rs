@@ -29,7 +29,7 @@ pub fn check_idle_requests(
         .map(|(call, count)| format!("{count} × {call}"))
         .collect();
     if !written.is_empty() {
-        return Err(format!("the operator wrote: {}", written.join(", ")));
+        return Err(format!("the operator should be idle, but sent {}", written.join(", ")));
     }
     let counted = kubernetes.iter().filter(|(call, _)| !call.ends_with(" leases"));
     let requests: u64 = counted.map(|(_, count)| count).sum();
@@ -37,7 +37,7 @@ pub fn check_idle_requests(
     if requests > MAX_IDLE_REQUESTS_PER_MINUTE * minutes {
         let seconds = during.as_secs();
         return Err(format!(
-            "the operator made {requests} requests to the API server in {seconds} s"
+            "the operator should be idle, but made {requests} API requests in {seconds} s"
         ));
     }
     Ok(())
@@ -59,7 +59,7 @@ mod tests {
         let writes = call_counts(&[("PATCH etcdclusters/status", 2)]);
         assert_eq!(
             check_idle_requests(&writes, minute),
-            Err("the operator wrote: 2 × PATCH etcdclusters/status".to_owned())
+            Err("the operator should be idle, but sent 2 × PATCH etcdclusters/status".to_owned())
         );
     }
 

@@ -18,14 +18,15 @@ impl Observation {
         self.check_members_agree(count)?;
         let mut members = self.pods.iter().filter_map(|pod| pod.member.as_ref());
         if let Some(other) = members.find(|it| it.version != resource.version) {
-            return Err(format!("a member runs version {}", other.version));
+            let (actual, desired) = (&other.version, &resource.version);
+            return Err(format!("a member runs version {actual} instead of {desired}"));
         }
         self.check_pods_match_spec(resource)?;
         if resource.observed_generation != Some(resource.generation) {
-            return Err("the status still describes an earlier spec".to_owned());
+            return Err("status.observedGeneration still refers to an earlier spec".to_owned());
         }
         if resource.ready != count {
-            return Err(format!("the status says {} ready", resource.ready));
+            return Err(format!("the status says {} ready members, not {count}", resource.ready));
         }
         Ok(())
     }
@@ -39,7 +40,7 @@ impl Observation {
                 return Err(format!("{} has memory limit {limit}, expected {desired}", pod.name));
             }
             if pod.volume_going {
-                return Err(format!("the PVC of {} was deleted", pod.name));
+                return Err(format!("the PVC of {} is terminating", pod.name));
             }
             let (size, desired) = (&pod.volume_size, &resource.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
@@ -56,7 +57,7 @@ impl Observation {
     /// Describes the first unmet requirement.
     pub fn check_members_agree(&self, count: u32) -> Result<(), String> {
         if self.pods.len() != count as usize {
-            return Err(format!("there are {} pods", self.pods.len()));
+            return Err(format!("there are {} pods instead of {count}", self.pods.len()));
         }
         let mut leaders = BTreeSet::new();
         let mut clusters = BTreeSet::new();
@@ -124,7 +125,7 @@ mod tests {
             observed.check_converged(3).expect_err("not settled")
         };
         assert_eq!(error_after(|it| it.resource = None), "there is no EtcdCluster");
-        assert_eq!(error_after(|it| it.pods.truncate(2)), "there are 2 pods");
+        assert_eq!(error_after(|it| it.pods.truncate(2)), "there are 2 pods instead of 3");
         assert_eq!(error_after(|it| it.pods[1].member = None), "demo-1 does not answer");
         assert_eq!(error_after(|it| it.pods[1].ready = false), "pod demo-1 is not ready");
         assert!(error_after(|it| member(it).leader = 2).contains("do not agree on a leader"));

@@ -15,16 +15,16 @@ const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterError {
     #[error(
-        "read the adapter {path}: {source}; pass a file or one of {}",
+        "read the adapter {path}: {source}; pass an adapter file or a built-in adapter ({})",
         BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ")
     )]
     Unreadable { path: PathBuf, source: ReadTextError },
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0}, which the adapter lists under `install`: it is not in the adapter's \
-         directory, a parent directory of the operator binary, or the current directory; check \
-         the path in --operator, or run from the operator's checkout"
+        "find {0} (listed under `install` in the adapter). Searched the adapter's directory, the \
+         operator binary's parent directories and the current directory. Check the path in \
+         --operator, or run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }
@@ -53,7 +53,7 @@ impl Adapter {
             serde_saphyr::from_multiple(&text::normalize_shell_script(text)).map_err(|error| {
                 let why = error.to_string();
                 let is_in_braces = why.contains("expected ','") && why.contains("${");
-                if is_in_braces { why + "\ninside braces, put placeholders in quotes" } else { why }
+                if is_in_braces { why + "\nquote placeholders inside YAML braces" } else { why }
             })?;
         let [adapter]: [Self; 1] =
             all.try_into().map_err(|_| "the file must contain exactly one YAML document")?;

@@ -54,7 +54,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "slow down the API server by <delay> for <duration>",
-        cause: "an overloaded control plane: every response to the operator is delayed by this much",
+        cause: "an overloaded control plane: responses to the operator arrive late by this delay",
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
@@ -85,8 +85,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "let a webhook reject writes for <duration>",
         older_words: Some("let a webhook refuse writes for <duration>"),
-        cause: "an admission webhook is down: writes of simulated controllers and of the operator \
-             are rejected, except to its Lease",
+        cause: "an admission webhook is down: all writes by the operator and simulated controllers \
+             fail, except to the operator's Lease",
         begin: |it| ready_future(reject_writes(it, WriteOutage::Webhook)),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -129,7 +129,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "stall the watches for <duration>",
         older_words: Some("silence the watches for <duration>"),
-        cause: "a lagging watch cache: the operator only sees the final state",
+        cause: "a lagging watch cache: the operator misses intermediate states",
         begin: |it| ready_future(silence_watches(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -137,14 +137,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "one of several API servers lags behind: time travel (Sieve, OSDI 2022)",
+        cause: "one API server lags behind, so the operator reads old state (Sieve, OSDI 2022)",
         meets: |_| Some(STALE_READ_COVERAGE_KEY.to_owned()),
         begin: |it| Box::pin(restart_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "apply an older CRD for <duration>",
-        cause: "a rollback of the chart, or a stale copy in git: newer fields are pruned, and the user writes them again at the end",
+        cause: "a Helm rollback or a stale CRD in git: the API server prunes newer fields, and the \
+             user reapplies them when the fault ends",
         odds: 0.15,
         is_drawn: false,
         damage: Some(DamageKind::Schema),

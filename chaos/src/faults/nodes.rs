@@ -34,7 +34,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The node's containers keep running.
     FaultDefinition {
         words: "stop the kubelet of <member> for <duration>",
-        cause: "an upgrade of the kubelet, or one that hangs",
+        cause: "a kubelet that is being upgraded, or hangs",
         begin: |it| it.world.power(it, NodePowerState::KubeletDown),
         ..NODE_FAULT_DEFAULTS
     },

@@ -88,7 +88,7 @@ pub(super) async fn install_older_crd(it: &ActiveFault) -> WorldResult {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
     it.kubernetes()?;
     if it.world.adapter().is_some() {
-        return Err(unsupported_error(": only this project's CRD has known earlier revisions"));
+        return Err(unsupported_error(": this fault works only with this project's CRD"));
     }
     let (kube, namespace) = (it.world.kube(), it.namespace.clone());
     let current = crd_api(&kube).get(CRD_NAME).await;

@@ -50,7 +50,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "run a second operator of another version for <duration>",
         older_words: Some("run an operator of another build beside ours for <duration>"),
-        cause: "a different operator version runs on a developer's laptop or from a second release",
+        cause: "a different operator version runs on a developer's laptop or in a second \
+             installation",
         odds: 0.05,
         begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OlderOperatorInterceptor)))),
         ..OPERATOR_FAULT_DEFAULTS

@@ -26,14 +26,14 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "delete the pod of <member>",
-        cause: "a person or a controller that deletes a pod",
+        cause: "a user or a controller deletes a pod",
         begin: |it| Box::pin(delete_pod(it)),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod and the PVC of <member>",
         older_words: Some("delete the pod and the volume of <member>"),
-        cause: "a person who resets a member, or a local disk that is replaced",
+        cause: "a user resets a member, or a local disk is replaced",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
         begin: |it| {
@@ -146,6 +146,6 @@ async fn damage_disks_and_kill(it: &ActiveFault, how: fn(&Disk)) -> WorldResult 
 
 fn flip_database_bit(it: &ActiveFault) -> WorldResult {
     let is_done = it.pods()?.runtime.corrupt_database(NAMESPACE, &it.victim.pod);
-    let why = "the pod has no running member whose database could be corrupted";
+    let why = "cannot corrupt the database: etcd is not running in the pod";
     is_done.then_some(()).ok_or_else(|| WorldOperationError::Etcd(why.to_owned()))
 }

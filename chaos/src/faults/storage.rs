@@ -22,7 +22,8 @@ const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
-        cause: "a restored volume snapshot; it hits only a member whose log a majority of the voters also has",
+        cause: "a restore from a volume snapshot; applies only if a majority of the voters also \
+             has the member's Raft log",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,

@@ -38,7 +38,7 @@ pub enum HistoryImportError {
     /// The input starts with an operation instead of a header line.
     #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
     NoHeader(usize),
-    #[error("format {0} is not supported; export the history again in format {FORMAT_VERSION}")]
+    #[error("history format {0} is not supported; export again in format {FORMAT_VERSION}")]
     Format(u32),
 }
 

@@ -82,8 +82,8 @@ mod tests {
         assert_eq!(rule.judge(&reported_available(2, &[1])), None);
         assert_eq!(rule.judge(&reported_available(20, &[1])), None);
         let evidence = rule.judge(&reported_available(23, &[1])).expect("a violation");
-        let expected = "the status reported Available for 21.0 s (from 2.0 s to 23.0 s, 20 s are allowed) \
-             while only 1 of 3 voters responded";
+        let expected = "the status reported Available for 21.0 s (from 2.0 s to 23.0 s; the \
+             limit is 20 s) while only 1 of 3 voters responded";
         assert_eq!(evidence, expected);
         assert_eq!(rule.judge(&reported_available(24, &[1])), None, "it is reported once");
     }

@@ -103,14 +103,15 @@ impl BackupsMatchMetadata {
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
-                "EtcdBackup {name} changed from revision {} of {} to revision {has} of {}",
+                "EtcdBackup {name} changed after it completed, from revision {} of cluster {} to \
+                 revision {has} of cluster {}",
                 first.revision, first.cluster, content.cluster
             ));
         }
         if let Some(required) = required.filter(|required| has < required.revision) {
             return Some(format!(
-                "EtcdBackup {name} has revision {has}, but cluster {:x} was at revision {} when \
-                 the backup was requested",
+                "EtcdBackup {name} is stale: it ends at revision {has}, but cluster {:x} was at \
+                 revision {} when the backup was requested",
                 required.cluster, required.revision
             ));
         }

@@ -48,8 +48,8 @@ impl Invariant for ExternalMembersKeepMajority {
         let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::RemovesMember(id) if self.external.contains(id) && !is_named(id) => {
                 Some(format!(
-                    "{} removes external member {id:x}, which the remove-members annotation \
-                     does not name",
+                    "the operator's {} removed external member {id:x}, but the remove-members \
+                     annotation does not name that member",
                     record.call
                 ))
             }
@@ -81,7 +81,8 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "only {} of {} voters belong to the original cluster, so it has lost its majority",
+                "a promotion cost the external members their majority: they are only {} of {} \
+                 voters",
                 original.len(),
                 voters.len()
             )

@@ -96,7 +96,7 @@ impl GracePeriodTimer {
 fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let (lasted, allowed) = (ended - began, allowed.as_secs());
-    format!("for {lasted:.1} s (from {began:.1} s to {ended:.1} s, {allowed} s are allowed)")
+    format!("for {lasted:.1} s (from {began:.1} s to {ended:.1} s; the limit is {allowed} s)")
 }
 
 /// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
@@ -110,7 +110,7 @@ impl Violation {
     /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
     pub fn describe_invariant(&self) -> String {
-        let source = invariant_citation(self.invariant).map(|source| format!("; {source}"));
+        let source = invariant_citation(self.invariant).map(|source| format!("; source: {source}"));
         let at = self.at.as_secs_f64();
         format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
     }

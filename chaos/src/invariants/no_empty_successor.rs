@@ -47,8 +47,8 @@ impl Invariant for NoEmptyReplacement {
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
             return (!is_requested && before.has_data_missing_from(newest)).then(|| {
                 format!(
-                    "EtcdCluster {} at revision {} replaced EtcdCluster {} at revision {}, \
-                     although the user did not request an empty cluster",
+                    "a new EtcdCluster (UID {}) at revision {} replaced the old one (UID {}) at \
+                     revision {}, although the user did not request an empty cluster",
                     resource.uid, newest.revision, before.uid, before.revision
                 )
             });

@@ -23,7 +23,7 @@ impl Invariant for OneMembershipChange {
         let unstarted = list.members.iter().filter(|it| !it.learner && it.name.is_empty()).count();
         if unstarted > 1 {
             let members = describe_members(list);
-            return Some(format!("{unstarted} voters have not started yet: {members}"));
+            return Some(format!("{unstarted} voters have not started yet (limit: 1): {members}"));
         }
         let learners = list.members.iter().filter(|listed| listed.learner).count();
         let limit = learner_limit(observed, list);

@@ -46,9 +46,9 @@ impl Invariant for PauseIsRespected {
         observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::TouchesStranger(_) => None,
             CallEffect::Disturbs(ChangeRestriction::NotNow) => long(self.unapproved, record.at)
-                .then(|| format!("{} before the user approved maintenance", record.call)),
+                .then(|| format!("the operator sent {} without maintenance approval", record.call)),
             _ => long(self.paused, record.at)
-                .then(|| format!("{} while the cluster was paused", record.call)),
+                .then(|| format!("the operator sent {} to a paused cluster", record.call)),
         })
     }
 }

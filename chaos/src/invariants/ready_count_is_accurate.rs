@@ -46,7 +46,8 @@ impl Invariant for ReadyCountIsAccurate {
         };
         let lasted = self.claim.report_if_lasted_too_long(READY_COUNT_GRACE_PERIOD, observed.at)?;
         Some(format!(
-            "the status reported {ready} ready members {lasted} while {running} pods were running"
+            "only {running} pods were running, but the status reported {ready} ready members \
+             {lasted}"
         ))
     }
 }
@@ -70,8 +71,8 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(1, 3)), None);
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
-        let expected = "the status reported 3 ready members for 4.0 s (from 1.0 s to 5.0 s, 3 s are \
-             allowed) while 1 pods were running";
+        let expected = "only 1 pods were running, but the status reported 3 ready members for \
+             4.0 s (from 1.0 s to 5.0 s; the limit is 3 s)";
         assert_eq!(evidence, expected);
     }
 

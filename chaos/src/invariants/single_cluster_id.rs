@@ -46,7 +46,7 @@ impl Invariant for SingleClusterId {
                 continue;
             }
             return Some(format!(
-                "{} is in cluster {:x}, but the resource's cluster is {:x}",
+                "cluster ID mismatch: {} is in cluster {:x}, but the resource's cluster is {:x}",
                 pod.name, member.cluster, known.cluster
             ));
         }

@@ -72,15 +72,15 @@ impl UniqueDataIsKept {
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
-                    "{} deletes the volume of {claim}, the only copy of committed entry \
-                     {committed} of member {member:x}",
+                    "the operator's {} deleted PVC {claim} of member {member:x}, which held the \
+                     only copy of committed Raft entry {committed}",
                     record.call
                 ));
             }
             self.was_dropped_by_recovery(record, *member).then(|| {
                 format!(
-                    "{} deletes the volume of {claim} with the data of member {member:x}, which \
-                     a quorum recovery left behind",
+                    "the operator's {} deleted PVC {claim}, which held data of member {member:x} \
+                     that a quorum recovery had left behind",
                     record.call
                 )
             })

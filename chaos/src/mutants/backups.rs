@@ -43,8 +43,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "same-distance-again",
-        story: "uses the same revision bump for every restore, so revisions go backwards on the \
-             second one",
+        story: "uses the same revision bump for every restore, so a second restore lowers the \
+             revision",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--begin-at", |_| {
@@ -74,8 +74,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-its-own-advice",
-        story: "starts empty next to the retained volumes of an earlier cluster without the user's \
-             approval",
+        story: "starts an empty cluster without approval, although an earlier cluster's PVCs still \
+             exist",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::self_approve_empty_start),
     },
@@ -93,7 +93,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "no-word-of-backups",
-        story: "takes backups but never updates their status, so waiting for one never ends",
+        story: "never updates an EtcdBackup's status, so users wait for the backup forever",
         calls: BACKUP_STATUS_PATCH_CALLS,
         how: PretendAfter(0),
     },
@@ -105,14 +105,15 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "made-under-an-old-name",
-        story: "takes a backup under a name that already exists in the store, so a copied \
-             EtcdBackup refers to different data",
+        story: "reuses the name of a stored backup, so a copied EtcdBackup refers to different \
+             data",
         calls: NO_CALLS,
         how: Agents(agents::ignores_existing_backups),
     },
     PlantedBug {
         name: "drill-in-the-way",
-        story: "gives drill pods the members' labels, so a user's Service routes traffic to them",
+        story: "labels restore test (drill) pods like members, so a user's Service routes traffic \
+             to them",
         calls: &["POST etcdclusters"],
         how: Object(|cluster, _| {
             let metadata = &mut cluster["spec"]["podTemplate"]["metadata"];

@@ -146,7 +146,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "names-when-ready",
-        story: "publishes DNS records only for ready members, which need those records to become ready",
+        story: "publishes DNS records only for ready members, but members need DNS to become ready",
         calls: &["PATCH services"],
         how: Object(|service, _| {
             if let Some(spec) = service["spec"].as_object_mut() {
@@ -209,7 +209,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "always-available",
-        story: "always reports Available=True (etcd-io: for 30 s with one of three members alive)",
+        story: "always reports Available=True (etcd-io did so for 30 s with one of three members \
+             alive)",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, _| {
             let conditions = object["status"]["conditions"].as_array_mut();
@@ -290,13 +291,13 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "adopts-anything",
-        story: "adopts every unowned ConfigMap, so they are deleted with the cluster",
+        story: "adopts all unowned ConfigMaps, so they are deleted with the cluster",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::adopt_unowned_config_map),
     },
     PlantedBug {
         name: "remove-before-add",
-        story: "removes a healthy member whose PVC is terminating before adding its replacement",
+        story: "removes a healthy member with a terminating PVC before a replacement has joined",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_member_before_replacing),
     },

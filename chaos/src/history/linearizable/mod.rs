@@ -67,7 +67,7 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 invariant: RULE_NAME,
                 at: operation.ended,
                 evidence: format!(
-                    "{all} are not linearizable: no valid order gets past {}",
+                    "{all} are not linearizable: no valid order explains {}",
                     operation.describe()
                 ),
             }),
@@ -75,8 +75,8 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 invariant: RULE_NAME,
                 at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
                 why: format!(
-                    "the linearizability check of {all} gave up after {steps} steps; \
-                     `scenarios run --history FILE` exports them for another checker"
+                    "the linearizability check of {all} gave up after {steps} steps; to use \
+                     another checker, export the history with `scenarios run --history FILE`"
                 ),
             }),
         }
