@@ -120,7 +120,7 @@ fn time_scaling_by_script(
     SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success()).ok_or_else(
         || {
             format!(
-                "expected {} timings, but it printed {text:?} ({})",
+                "expected {} timings, but the script printed {text:?} ({})",
                 SCALING_STEP_SIZES.len(),
                 output.status
             )

@@ -66,9 +66,9 @@ impl World {
                 File::Earlier => "configured for a removed member",
             },
             match (seen.record.member_ref, seen.record.volume) {
-                (RecordedMember::Present, Volume::Other) => "in status with another volume",
-                (RecordedMember::Present, _) => "in status",
-                (RecordedMember::Earlier, _) => "removed member in status",
+                (RecordedMember::Present, Volume::Other) => "listed in status with another volume",
+                (RecordedMember::Present, _) => "listed in status",
+                (RecordedMember::Earlier, _) => "status still lists a removed member",
                 (RecordedMember::Nobody, _) => "",
             },
         ];

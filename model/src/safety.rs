@@ -15,7 +15,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BrokenRule {
     /// The plan fails the operator's own audit.
-    #[error("the plan fails the operator's audit: {0}")]
+    #[error("the operator's own safety check rejects its plan: {0}")]
     Audit(String),
     /// The action costs the cluster its quorum.
     #[error("the operator's action loses quorum: {live} of {voters} voters are left running")]
@@ -25,30 +25,28 @@ pub enum BrokenRule {
         voters: usize,
     },
     /// A voter is removed without a scale-down.
-    #[error("voter {0} is removed although the spec does not ask for fewer voters")]
+    #[error("the operator removes voter {0}, but the spec does not ask for fewer voters")]
     RemovedUnasked(u8),
     /// The operator removes a member because it supposedly lost its data, but the data is intact.
-    #[error("member {0} is removed for data loss although it still has its data")]
+    #[error("the operator removes member {0} for data loss, but its data is intact")]
     RemovedWithData(u8),
     /// A learner is added beyond etcd's limit.
-    #[error("a learner is added although the cluster already has {0}, the most that etcd allows")]
+    #[error("the operator adds a learner beyond etcd's limit of {0}")]
     TooManyLearners(usize),
     /// A member is added beyond the desired size.
-    #[error(
-        "a member is added although the cluster already has {0} and the spec does not ask for more"
-    )]
+    #[error("the operator adds a member to the existing {0}, but the spec does not ask for more")]
     AddedBeyond(usize),
     /// A learner that is not running is promoted.
-    #[error("learner {0} is promoted while it is not running")]
+    #[error("the operator promotes learner {0}, which is not running")]
     PromotedAsleep(u8),
     /// A running voter is restarted while another voter is down.
-    #[error("running member {0} is restarted while another voter is down")]
+    #[error("the operator restarts running member {0} while another voter is down")]
     RestartBesideSick(u8),
     /// A rollout restarts a voter while a learner is joining.
-    #[error("running member {0} is restarted for a spec edit while a learner is joining")]
+    #[error("the operator restarts running member {0} for a spec edit while a learner is joining")]
     RestartBesideLearner(u8),
     /// A volume with a current member's data is deleted.
-    #[error("the volume of member {0} is deleted with its data")]
+    #[error("the operator deletes the volume that holds the data of member {0}")]
     MembersVolume(u8),
     /// The StatefulSet is scaled below a member that has data.
     #[error(
@@ -67,7 +65,7 @@ pub enum BrokenRule {
     #[error("voter {0} rejoins under its old member ID with an empty data directory")]
     Forgotten(u8),
     /// The cluster does not converge to the spec after faults have stopped.
-    #[error("the cluster does not converge to the spec after faults stop; it is stuck at: {0}")]
+    #[error("the cluster does not converge to the spec after faults stop. Stuck state: {0}")]
     Stuck(String),
 }
 

@@ -216,10 +216,10 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
             write!(f, ", and the API server rejects every write except the status")
         }
         ReconcileOutcome::CrashAfterApply => {
-            write!(f, ", writes objects and crashes before it acts")
+            write!(f, ", applies its objects, then crashes before the planned action")
         }
         ReconcileOutcome::CrashBeforeStatus => {
-            write!(f, ", acts and crashes before it writes the status")
+            write!(f, ", runs the planned action, then crashes before writing the status")
         }
         ReconcileOutcome::Late => {
             write!(f, ", and gets an error for a change that etcd commits later")

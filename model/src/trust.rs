@@ -355,7 +355,9 @@ impl TrustState {
             step(format!("member {member} restarts"), &|it| it.started[member] = it.now);
         }
         for holder in 0..CERT_HOLDER_COUNT {
-            step(format!("the mounted certificate files of holder {holder} are updated"), &|it| {
+            let who =
+                if holder < MEMBER_COUNT { format!("member {holder}") } else { "the user".into() };
+            step(format!("{who} receives the updated certificate files"), &|it| {
                 it.files[holder] = it.now;
             });
         }

@@ -21,7 +21,7 @@ pub enum Error {
     Results(#[from] serde_json::Error),
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),
-    #[error("no command passes without a mutant; run one of them by hand to see why")]
+    #[error("no command passes, even with no mutant active; run one by hand to see why")]
     NoCommandPasses,
     #[error("no command reaches a mutant; build the instrumented source, and run those binaries")]
     NoMutantReached,

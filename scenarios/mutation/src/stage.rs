@@ -36,7 +36,7 @@ pub fn run_stage(
     limits: &StageLimits,
 ) -> Result<StageResult, Error> {
     let baselines = parallel_filter_map(commands, limits.jobs, |command| run_baseline(command))?;
-    eprintln!("{} of {} commands pass without a mutant", baselines.len(), commands.len());
+    eprintln!("{} of {} commands pass with no mutant active", baselines.len(), commands.len());
     if baselines.is_empty() {
         return Err(Error::NoCommandPasses);
     }
@@ -61,7 +61,7 @@ fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
     let log =
         tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
     if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
-        eprintln!("skipped, because it fails without a mutant: {command}");
+        eprintln!("skipping a command that fails with no mutant active: {command}");
         return Ok(None);
     }
     let ids = fs::read_to_string(&log).map_err(Error::wrap_io_error_for(log.path()))?;

@@ -35,7 +35,7 @@ impl HostsFile {
     pub(super) fn create(path: &Path) -> Result<Self, HostsFileError> {
         let failed = |source| HostsFileError { path: path.to_owned(), source };
         if !can_overwrite(path).map_err(failed)? {
-            let why = "it was not written by `simulator serve`";
+            let why = "the file exists and was not written by `simulator serve`";
             return Err(failed(io::Error::other(why)));
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);

@@ -71,8 +71,8 @@ pub enum ServeError {
     Signals(#[source] io::Error),
     /// The simulated control plane crashed, which is a bug in the simulator.
     #[error(
-        "keep serving: the simulated control plane crashed. This is a bug; see the panic in the \
-         log above"
+        "run the simulated control plane: it crashed. This is a bug in the simulator; see the \
+         panic in the log above"
     )]
     Broken,
 }
