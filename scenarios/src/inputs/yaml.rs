@@ -42,7 +42,7 @@ impl FromStr for YamlFlowMapping {
             return Err(InvalidYaml(format!("put a space after the colon in `{key}`")));
         }
         if !text.starts_with('{') || !value.is_object() {
-            return Err(InvalidYaml(format!("`{text}` is not in braces")));
+            return Err(InvalidYaml(format!("put braces around `{text}`")));
         }
         Ok(Self { text: text.to_owned(), value })
     }

@@ -259,7 +259,7 @@ impl ScenarioRun<'_> {
                 }
                 return rest.map_err(|what| no_longer_holds_failure(expectation, &what));
             }
-            let missing = "nothing; checking that the cluster stays stable".to_owned();
+            let missing = "checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
             self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
         }
@@ -281,7 +281,7 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(no_longer_holds_failure(expectation, "no volume is left"));
+                return Err(no_longer_holds_failure(expectation, "the volumes were deleted too"));
             }
             if too_much.is_empty() {
                 return Ok(());
@@ -320,7 +320,7 @@ impl ScenarioRun<'_> {
             result.lost.len(),
             match result.compacted {
                 0 => String::new(),
-                count => format!(", {count} compacted away"),
+                count => format!(", {count} already compacted"),
             },
         ));
         let lost = result.lost.first().cloned();

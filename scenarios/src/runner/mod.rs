@@ -439,7 +439,7 @@ impl ScenarioRun<'_> {
             self.log_timeline_at(
                 observed.at,
                 TimelineEntrySource::Status,
-                "status: a drill has passed".to_owned(),
+                "status: a drill (restore test) has passed".to_owned(),
             );
         }
     }

@@ -38,7 +38,7 @@ impl FromStr for Condition {
         let all = [Self::Available, Self::Progressing, Self::Degraded, Self::Ready];
         let found = all.into_iter().find(|condition| condition.to_string() == text);
         found.ok_or_else(|| {
-            format!("`{text}` is not one of available, progressing, degraded, ready")
+            format!("`{text}` is not a condition: use available, progressing, degraded or ready")
         })
     }
 }

@@ -47,8 +47,7 @@ impl FaultTargetValidator {
         if let Some((one, other)) = fault.target().zip(fault.peer()) {
             let is_the_same =
                 one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
-            let why =
-                "a link must connect two different members, such as `the leader and a follower`";
+            let why = "this fault needs two different members, such as `the leader and a follower`";
             require_or_error(
                 !is_the_same
                     && !one.selects_multiple_members()
@@ -62,10 +61,10 @@ impl FaultTargetValidator {
                 Err("there are no zones: add `volumes in zones` before the first step".to_owned())
             }
             (FaultTarget::Ordinal(ordinal), Some(pods)) if ordinal >= pods => Err(format!(
-                "there is no {target} in a cluster of {pods}: members are numbered from 0"
+                "there is no {target} in a cluster of size {pods}: members are numbered from 0"
             )),
             (FaultTarget::Followers(count), Some(pods)) if count >= pods => Err(format!(
-                "there are no {target} in a cluster of {pods}: one member is the leader"
+                "a cluster of size {pods} does not have {target}: one member is the leader"
             )),
             _ => Ok(()),
         })

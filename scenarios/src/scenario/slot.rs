@@ -261,7 +261,7 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
             "`the leader`, `a follower`, `a learner`, `member N`, `any member`, `N followers`, `a majority`, `a zone` or `all members`"
         }
         "peer" => "`the leader`, `a follower`, `a learner`, `member N` or `any member`",
-        "nth" => "`next`, `2nd`, `3rd` or the like",
+        "nth" => "a position such as `next`, `2nd` or `3rd`",
         "call" => "an operator call",
         "fault" => "a fault",
         "condition" => "a condition",

@@ -179,8 +179,8 @@ impl ScenarioState {
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let why = "no restore target is known to be in the backup store: add `record a restore \
-                   target` and `expect the restore target is archived within 5m` first";
+        let why = "this line needs an archived restore target: add `record a restore target` and \
+                   `expect the restore target is archived within 5m` first";
         require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
@@ -297,11 +297,11 @@ impl ScenarioState {
         require_or_error(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
-                "this cluster's volumes are kept: expect `only volumes are left`, or end the \
-                 heading with `, volumes deleted with it`"
+                "this cluster's volumes are kept: expect `only volumes are left`, or end \
+                 the `cluster` line with `, volumes deleted with it`"
             }
             VolumeRetention::Deleted => {
-                "this cluster's volumes are deleted with it: expect `nothing is left`"
+                "deleting this cluster also deletes its volumes: expect `nothing is left`"
             }
         };
         require_or_error(volumes == self.cluster.volumes, why)

@@ -50,7 +50,7 @@ pub(super) fn syntax_diagnostic(
     let mut diagnostic = Diagnostic::new(number, column, length, text, message);
     diagnostic.label = match mismatch.expected.len() {
         0..=3 => format!("expected {expected}"),
-        _ => "no sentence pattern matches from here on".to_owned(),
+        _ => "unexpected text starts here".to_owned(),
     };
     diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
     diagnostic.allowed = patterns_matching_until_error(words, mismatch, place);
@@ -72,7 +72,7 @@ fn explain_unknown_keyword(
     let is_mark = !typed.contains(char::is_alphabetic);
     let meant = KEYWORD_SYNONYMS.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
     let meant = meant.map(|(begin, _)| *begin).or(near).filter(|_| !is_mark);
-    diagnostic.message = format!("no sentence allowed here starts with `{word}`");
+    diagnostic.message = format!("a line cannot start with `{word}` here");
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),

@@ -50,7 +50,7 @@ pub(super) fn check_real_time_support(
     };
     match environment.settings().find(is_unsupported) {
         Some(setting) => {
-            Err(WorldSetupError(format!("the world `{world}` cannot do this: {setting}")))
+            Err(WorldSetupError(format!("--world {world} does not support `{setting}`")))
         }
         None => Ok(()),
     }
@@ -86,6 +86,6 @@ mod tests {
         let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
         assert!(check_real_time_support("process", &environment, true).is_ok());
         let error = check_real_time_support("serve", &environment, false).expect_err("a refusal");
-        assert_eq!(error.0, "the world `serve` cannot do this: two operators share a Lease");
+        assert_eq!(error.0, "--world serve does not support `two operators share a Lease`");
     }
 }

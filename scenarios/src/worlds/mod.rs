@@ -84,7 +84,7 @@ pub fn prepare_world(
         WorldKind::Sim => Ok(PrepareOutcome::Here(PreparedWorld::Sim)),
         WorldKind::Process => prepare_process(etcd),
         WorldKind::Serve => Err(WorldSetupError(
-            "the world `serve` requires `scenarios run --operator COMMAND --adapter FILE`"
+            "--world serve works only with `scenarios run --operator COMMAND --adapter FILE`"
                 .to_owned(),
         )),
         WorldKind::Kube => prepare_kube(kube),

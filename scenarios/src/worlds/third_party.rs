@@ -103,11 +103,11 @@ impl ThirdPartyOperator {
                 ),
                 Some(served) if served.plural != kind.plural => {
                     let plural = &served.plural;
-                    return Err(format!("set `plural: {plural}` under `cluster` in the adapter"));
+                    return Err(format!("the adapter's `cluster` needs `plural: {plural}`"));
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => format!(
-                    "the operator has not requested {} from the API server in KUBECONFIG",
+                    "the operator has not requested any {}; check that it uses $KUBECONFIG",
                     kind.plural
                 ),
             };
@@ -115,7 +115,7 @@ impl ThirdPartyOperator {
                 return Err(end);
             }
             if started.elapsed() > STARTUP_TIMEOUT {
-                return Err(format!("after {} s {missing}", STARTUP_TIMEOUT.as_secs()));
+                return Err(format!("gave up after {} s: {missing}", STARTUP_TIMEOUT.as_secs()));
             }
             sleep(STARTUP_POLL_INTERVAL).await;
         }

@@ -217,7 +217,7 @@ impl RecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost} by the request `{}`, which was rejected or withdrawn {} s earlier",
+                    "{lost}: the request `{}` took effect {} s after it was rejected or withdrawn",
                     request.value,
                     loss.at.saturating_sub(since).as_secs()
                 ),

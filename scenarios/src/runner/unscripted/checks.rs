@@ -157,8 +157,7 @@ impl ScenarioRun<'_> {
             _ => false,
         };
         if is_rejected {
-            let why =
-                format!("the operator rejected the restore, join or volume source ({reason})");
+            let why = format!("the operator refused to restore, join or reuse volumes ({reason})");
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
@@ -284,7 +283,7 @@ impl ScenarioRun<'_> {
             Ok(match is_rejected || run.read_cluster_object_settings(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
-                    "editing {} changed no object, and the status reports no rejection",
+                    "the operator neither applied nor rejected the change to {}",
                     json_path::first_leaf_path(patch.value())
                 )),
             })

@@ -25,7 +25,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static BACK_UP: ActionDefinition = ActionDefinition {
     words: "back up the cluster",
-    meaning: "the user records the expected contents, then requests a backup to a PVC",
+    meaning: "the user records the current keys for later checks, then requests a backup to a PVC",
     tell: |state, _| {
         state.require_cluster()?;
         state.backed_up = true;
@@ -65,7 +65,7 @@ pub static CREATE_FROM_BACKUP: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-const CLUSTER_STOPPED_ERROR: &str = "the cluster is stopped at this point: scale it up first";
+const CLUSTER_STOPPED_ERROR: &str = "the cluster has size 0 at this point: scale it up first";
 
 pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     words: "restore the cluster in place",

@@ -23,8 +23,8 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an unrelated object with this name; a ResourceQuota requires a memory \
-         limit on every pod, and a LimitRange requires 5 GiB per volume",
+    meaning: "the user creates an object that the operator does not own. A ResourceQuota makes \
+        pods need a memory limit; a LimitRange makes volumes need 5 GiB",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
             require_or_error(
@@ -105,7 +105,7 @@ pub static USE_ISSUER: ActionDefinition = ActionDefinition {
 
 static USE_MISSING_ISSUER: ActionDefinition = ActionDefinition {
     words: "use a nonexistent cert-manager issuer",
-    meaning: "the user references a missing Issuer, as after a typo or without cert-manager installed",
+    meaning: "the user points the cluster's spec at an Issuer that does not exist",
     act: |user, cluster, _| Box::pin(user.set_issuer_ref(cluster, "nobody")),
     ..CA_ACTION_DEFAULTS
 };

@@ -50,7 +50,7 @@ pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
 
 fn validate_and_track_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
     state.require_cluster()?;
-    let why = "the YAML is applied to the spec itself: write `{size: 3}`, not `{spec: {size: 3}}`";
+    let why = "leave out the `spec` key: write `{size: 3}`, not `{spec: {size: 3}}`";
     require_or_error(action.yaml_argument().value().get("spec").is_none(), why)?;
     update_size_from_spec(state, action.yaml_argument().value());
     Ok(())

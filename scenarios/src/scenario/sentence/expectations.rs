@@ -85,8 +85,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "the status reports that point-in-time recovery covers the time since `record a restore \
-         target`",
+        "the status reports that the continuous backup has reached the recorded restore target",
         |values| only_duration_argument(values).map(|within| Expectation::MomentStored { within }),
     ),
     expectation_with_args(
@@ -115,27 +114,29 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect no write stalled longer than <duration>",
-        "since this step began, no gap between acknowledged writes exceeded the duration",
+        "in this step, clients never went longer than this without an acknowledged write",
         |values| only_duration_argument(values).map(|longest| Expectation::NoStall { longest }),
     ),
     expectation_with_args(
         "expect the cluster recovers within <duration>",
-        "all members agree and a new client is served, unless no copy of the data is left or a condition rejects the restore",
+        "all members agree on the membership and serve a new client; skipped if all data is lost \
+         or the operator rejects the restore",
         |values| build_oracle_expectation(Oracle::Recovers, values),
     ),
     expectation_with_args(
         "expect the cluster converges within <duration>",
-        "the cluster is Ready with its current spec, unless a condition rejects the spec",
+        "the cluster is Ready with its current spec; skipped if the operator rejects the spec",
         |values| build_oracle_expectation(Oracle::Converges, values),
     ),
     expectation_with_args(
         "expect a new backup succeeds within <duration>",
-        "the user creates an EtcdBackup, which must complete if the spec names a store that exists",
+        "a new EtcdBackup completes; skipped if the spec names no simulated backup store",
         |values| build_oracle_expectation(Oracle::BackupSucceeds, values),
     ),
     expectation_with_args(
         "expect the patch <yaml> has an effect within <duration>",
-        "the user patches the spec; then an object of the cluster must change, or a condition must reject the spec",
+        "the user patches the spec; the operator must then change a Kubernetes object or reject \
+         the spec",
         |values| match values {
             [Yaml(patch), rest @ ..] => {
                 build_oracle_expectation(Oracle::EditHasEffect(patch.clone()), rest)

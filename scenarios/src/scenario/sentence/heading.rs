@@ -41,13 +41,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "known to fail : <title>",
-        "marks a known failure and says where it is tracked; a failure is reported but not \
-         counted, and a pass counts as a failure",
+        "marks the scenario as expected to fail; the text says where the bug is tracked. A failing \
+         run is only reported, and a passing run fails",
         |values| only_text_argument(values).map(Statement::Known),
     ),
     header_line_without_args(
         "unscripted",
-        "actions may overlap in any way: impossible ones are skipped, and oracles check every lost write and rejected spec",
+        "allows actions in any order and skips impossible ones; every lost write and rejected spec \
+         must have a valid cause",
         Statement::Unscripted,
     ),
     header_line_without_args(
@@ -78,12 +79,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         kubernetes_setup::MESH_SENTENCE,
-        "the sidecar runs for the pod's whole lifetime, like the Istio and Linkerd proxies",
+        "adds a sidecar that never exits, like the Istio and Linkerd proxies",
         Statement::Mesh,
     ),
     header_line_without_args(
         kubernetes_setup::OWNED_PODS_ONLY_SENTENCE,
-        "like Kyverno's policy against bare pods; StatefulSet pods have an owner and are admitted",
+        "rejects pods without an ownerReference, as Kyverno can; StatefulSet pods are admitted",
         Statement::OwnedPodsOnly,
     ),
     header_line_with_args(
@@ -118,7 +119,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "DNS answers are cached for <duration>",
-        "negative answers are cached too; by default nothing is cached",
+        "also caches NXDOMAIN answers; by default nothing is cached",
         |values| {
             only_duration_argument(values)
                 .map(EnvironmentSetting::DnsCache)
@@ -127,7 +128,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "network latency is up to <duration>",
-        "maximum one-way latency; the minimum is a fifth of the maximum; 1ms by default",
+        "sets the maximum one-way latency (default 1ms); the minimum is a fifth of that",
         |values| {
             only_duration_argument(values)
                 .map(EnvironmentSetting::Latency)

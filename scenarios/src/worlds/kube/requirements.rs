@@ -30,13 +30,13 @@ pub(crate) async fn check_scenario_requirements(
 ) -> Result<(), WorldSetupError> {
     if let Some(what) = add_on_sentences(setup.installed).first() {
         return Err(WorldSetupError(format!(
-            "the world `kube` cannot do this: {what}: add-ons are never installed in a real \
-             cluster; use the world `sim`"
+            "--world kube does not support `{what}`, because it installs no add-ons in a real \
+             cluster; use --world sim"
         )));
     }
     if let Some(setting) = setup.environment.settings().next() {
         return Err(WorldSetupError(format!(
-            "the world `kube` cannot do this: {setting}: use the world `sim`, or remove the line"
+            "--world kube does not support `{setting}`; remove that line, or use --world sim"
         )));
     }
     let places = setup.places;
@@ -50,8 +50,8 @@ pub(crate) async fn check_scenario_requirements(
     match first_unmet_requirement(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(WorldSetupError(format!(
-            "the world `kube` cannot do this: {what}: the Kubernetes cluster lacks this \
-             setup; use another cluster or the world `sim`"
+            "the scenario needs `{what}`, which this Kubernetes cluster does not provide; use \
+             another cluster, or --world sim"
         ))),
     }
 }

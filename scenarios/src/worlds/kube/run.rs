@@ -184,7 +184,7 @@ fn describe_sampling_results(world: &KubeWorld) -> String {
         None => "at no time",
     };
     format!(
-        "sampled the EtcdCluster status {} times ({} unanswered): its READY count exceeded the \
+        "read the EtcdCluster status {} times ({} unanswered). READY was higher than the number of \
          running pods for at most {} ms; pods were reached {mode}",
         found.samples,
         found.unanswered,

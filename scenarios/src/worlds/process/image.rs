@@ -51,8 +51,8 @@ impl ImageRegistry {
         let failed = |message| StartFailed { reason: "ErrImagePull".into(), message };
         let Some(version) = etcd_version(reference) else {
             return Err(failed(format!(
-                "not modelled: \"{reference}\" cannot run in the world `process`, which supports \
-                 only etcd images with a version tag"
+                "not modelled: --world process cannot run \"{reference}\"; it runs only etcd \
+                 images with a version tag"
             )));
         };
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {

@@ -45,7 +45,7 @@ pub fn run(
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("process", &surroundings.environment, third_party.is_none())?;
     if surroundings.installed.mesh {
-        let what = format!("the world `process` cannot do this: {MESH_SENTENCE}");
+        let what = format!("--world process does not support `{MESH_SENTENCE}`");
         return Err(WorldSetupError(what));
     }
     let failed = |error: io::Error| world_setup_error("start the world", error);

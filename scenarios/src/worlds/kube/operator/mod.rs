@@ -55,8 +55,8 @@ impl Operator {
         }
         if let Some(pod) = deployed.initial_pods().first() {
             return Err(WorldSetupError(format!(
-                "an operator is already running in this cluster (pod {pod}) and would conflict \
-                 with a second one; use --operator deployed, or scale it to 0 first"
+                "an operator is already running in this cluster (pod {pod}); test that operator \
+                 with --operator deployed, or scale its Deployment to 0 first"
             )));
         }
         install_crd(&connection.kube).await?;
@@ -105,7 +105,7 @@ impl Operator {
             Self::Program(operator) => operator.launch(),
         };
         started.map_err(|error| WorldOperationError::Host {
-            doing: "the operator after it was stopped".to_owned(),
+            doing: "the operator again".to_owned(),
             why: error.to_string(),
         })
     }
