@@ -45,9 +45,9 @@ macro_rules! other_rules {
 
 // Rules outside `RULES`, most of which run before there is a membership to work on.
 other_rules! {
-    SPARE_OTHERS = "leave objects of others as they are";
-    BEGIN = "begin the cluster";
-    RESTORE_IN_PLACE = "have a backup take the place of the cluster's data";
+    SPARE_OTHERS = "leave objects of other owners unchanged";
+    BEGIN = "bootstrap the cluster";
+    RESTORE_IN_PLACE = "restore a backup in place";
     RECOVER = "recover a lost quorum";
-    GROW_VOLUMES = "have volumes grow";
+    GROW_VOLUMES = "expand volumes";
 }

@@ -27,22 +27,22 @@ type RuleWithoutQuorum = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
 /// membership is stable, rolling restarts and defragmentation.
 const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
     (
-        "restart pods that their members cannot use",
+        "restart unusable pods",
         replace::restart_unusable_pod,
         Some(replace::restart_unusable_pod_without_quorum),
     ),
     (
-        "restart pods that are in the way of a member's",
+        "restart pods that block another member's pod",
         |cluster, _| action_to_rule_outcome(blocking_pod::restart_blocking_pod(cluster)),
         Some(|desired, observed, _| blocking_pod::unblock_pods_without_quorum(desired, observed)),
     ),
     (
-        "restart members that are outdated and of no use",
+        "restart broken members with an outdated template",
         rollout::restart_broken_member,
         Some(rollout::restart_broken_without_quorum),
     ),
     (
-        "restart members that trust nobody who signs",
+        "restart members that trust only lost CAs",
         |cluster, _| {
             action_to_rule_outcome(lost_ca::restart_member_with_lost_ca(
                 cluster.desired,
@@ -52,7 +52,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
         Some(|desired, observed, _| lost_ca::restart_member_with_lost_ca(desired, observed)),
     ),
     (
-        "spare members the back-off of their container",
+        "skip the restart back-off of containers",
         |cluster, now| {
             action_to_rule_outcome(crash_backoff::skip_backoff(
                 cluster.desired,
@@ -63,7 +63,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
         Some(crash_backoff::skip_backoff),
     ),
     (
-        "start members that were stopped on demand",
+        "start members that are no longer fenced",
         |cluster, _| {
             action_to_rule_outcome(fence::restart_unfenced_member(
                 cluster.desired,
@@ -73,19 +73,19 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
         Some(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
     ),
     (
-        "have the kubelet look at a pod again",
+        "make the kubelet resync a stuck pod",
         |cluster, now| {
             action_to_rule_outcome(crash_backoff::resync_stuck_pod(cluster.observed, now))
         },
         Some(|_, observed, now| crash_backoff::resync_stuck_pod(observed, now)),
     ),
     (
-        "end a wait of new members for each other",
+        "break a startup deadlock of new members",
         |cluster, now| action_to_rule_outcome(startup_deadlock::break_deadlock(cluster, now)),
         None,
     ),
     (
-        "restart members that have lost touch with the others",
+        "restart isolated members",
         |cluster, now| {
             action_to_rule_outcome(isolated_member::restart_isolated_voter(cluster, now))
         },
@@ -93,31 +93,31 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
     ),
     ("promote learners", grow::reconcile_learners, None),
     ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
-    ("clear alarms of corrupt data", |cluster, _| replace::clear_corrupt_alarm(cluster), None),
+    ("disarm CORRUPT alarms", |cluster, _| replace::clear_corrupt_alarm(cluster), None),
     (
-        "delete volumes of members that have left",
+        "delete the PVCs of removed members",
         |cluster, _| shrink::delete_leftover_claim(cluster),
         None,
     ),
-    ("change how members reach each other", |cluster, _| peer_urls::update_peer_url(cluster), None),
+    ("update peer URLs", |cluster, _| peer_urls::update_peer_url(cluster), None),
     (
-        "replace members whose volume is going",
+        "replace members whose PVC was deleted",
         |cluster, _| evacuate::replace_member_on_deleted_pvc(cluster),
         None,
     ),
     ("add members", |cluster, _| grow::add_next_member(cluster), None),
     ("remove members", shrink::remove_surplus_member, None),
     (
-        "remove members that somebody else runs",
+        "remove external members",
         |cluster, _| external_members::remove_approved_member(cluster),
         None,
     ),
-    ("stop members on demand", |cluster, _| fence::stop_next_fenced_member(cluster), None),
+    ("stop fenced members", |cluster, _| fence::stop_next_fenced_member(cluster), None),
     ("restart outdated members", rollout::restart_next_outdated_member, None),
-    ("prepare databases for an earlier release", downgrade::prepare_downgrade, None),
-    ("make room in databases", defragment::reclaim_space, None),
+    ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
+    ("reclaim database space", defragment::reclaim_space, None),
     (
-        "wait until members reach each other as wanted",
+        "wait for peer URL updates",
         |cluster, _| peer_urls::wait_for_url_updates(cluster),
         None,
     ),
