@@ -226,7 +226,7 @@ fn describe_status_response(report: &MemberStatusResponse) -> String {
         None => "sees no leader".to_owned(),
     };
     let mut says = format!(
-        "{leader}, term {}, applied {} of {}, etcd {}",
+        "{leader}, Raft term {}, applied {} of {} log entries, etcd {}",
         report.term, report.applied_index, report.raft_index, report.version
     );
     for error in &report.errors {
@@ -238,7 +238,7 @@ fn describe_status_response(report: &MemberStatusResponse) -> String {
 fn describe_pod(observed: &Observed, ordinal: u32) -> String {
     let Some(pod) = observed.pods.get(&ordinal) else {
         let is_seeding = observed.seeds.contains_key(&ordinal);
-        return if is_seeding { "a seed pod" } else { "none" }.to_owned();
+        return if is_seeding { "a seed pod, which initializes the volume" } else { "none" }.to_owned();
     };
     let state = match (pod.terminating, pod.running, &pod.trouble) {
         (true, ..) => "being deleted".to_owned(),
@@ -254,7 +254,7 @@ fn describe_pvc(observed: &Observed, ordinal: u32) -> String {
     match observed.claims.get(&ordinal) {
         None => "none".to_owned(),
         Some(claim) if claim.terminating => "being deleted".to_owned(),
-        Some(claim) => format!("claim {}", claim.uid),
+        Some(claim) => format!("PVC with UID {}", claim.uid),
     }
 }
 
@@ -293,19 +293,19 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     }
     notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
     if desired.paused {
-        let next = plan.on_hold.as_ref().map(|next| format!("; otherwise it would {next}"));
+        let next = plan.on_hold.as_ref().map(|next| format!(". Without the pause, the operator would {next}"));
         let next = next.unwrap_or_default();
         notes.push(format!(
-            "the annotation {PAUSED_ANNOTATION} pauses the cluster, so the operator does not change its \
-             members{next}"
+            "the cluster is paused: the operator changes no members until you remove the \
+             annotation {PAUSED_ANNOTATION}{next}"
         ));
     }
     let preconditions = plan.action.iter().flat_map(|action| action.preconditions(observed));
     let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
     if !checks.is_empty() {
         notes.push(format!(
-            "immediately before this step, the operator checks these preconditions (not checked \
-             here): {}",
+            "the operator takes this step only if the following holds (this command does not \
+             check it): {}",
             checks.join(", ")
         ));
     }
@@ -323,13 +323,13 @@ fn skipped_check_notes(
     let notes = [
         (
             is_one_corrupt,
-            "one member's data differs from the others'; this command does not identify that \
+            "one member's data differs from the others'. This command does not find out which \
              member, because every member would have to hash all its keys",
         ),
         (
             is_outdated,
-            "this operator release changes the pod template and restarts a few clusters at a \
-             time; this command cannot tell whether it is this cluster's turn",
+            "this operator release has a new pod template, which it rolls out to a few clusters \
+             at a time. This command cannot tell whether it is this cluster's turn",
         ),
         (
             lacks_certificates,

@@ -39,7 +39,7 @@ impl fmt::Display for Explanation {
             None => {}
         }
         if let Some(rule) = self.rule {
-            writeln!(f, "  planner rule: {rule}")?;
+            writeln!(f, "  current task: {rule}")?;
         }
         for note in &self.notes {
             writeln!(f, "note        {note}")?;

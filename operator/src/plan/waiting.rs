@@ -195,8 +195,8 @@ impl Waiting {
                 "FirstMembersStarting",
                 Start,
                 message!(
-                    "{answering} of {wanted} initial members are responding{}",
-                    parenthesized_suffix(trouble)
+                    "{}{answering} of {wanted} initial members are responding",
+                    trouble.as_ref().map_or_else(String::new, |trouble| format!("{trouble}; "))
                 ),
             ),
             Self::Restoring { trouble, fault } => {
@@ -212,14 +212,14 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "no majority of members is responding, so the operator makes no changes \
-                     until quorum returns: {why}{}{}",
+                    "no majority of members is responding: {why}{}. The operator makes no changes \
+                     until quorum returns{}",
                     parenthesized_suffix(trouble),
-                    advice.as_ref().map_or_else(String::new, |advice| format!("; {advice}"))
+                    advice.as_ref().map_or_else(String::new, |advice| format!(". What to do: {advice}"))
                 ),
             ),
             Self::QuorumLost { loss, advice } => {
-                ("QuorumLost", Fault, message!("quorum is permanently lost: {loss}; {advice}"))
+                ("QuorumLost", Fault, message!("quorum is permanently lost: {loss}. What to do: {advice}"))
             }
             Self::Recovering { member, trouble } => (
                 "Recovering",
@@ -252,8 +252,8 @@ impl Waiting {
                 "VolumeClaimTerminating",
                 Fault,
                 message!(
-                    "the PVC of {member} was deleted: do not delete the pod, or its data will \
-                     be lost; the operator adds another member first, then replaces this one"
+                    "the PVC of {member} was deleted: do not delete the pod, or its data will be \
+                     lost. The operator adds another member first, then replaces {member}"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
@@ -334,10 +334,10 @@ impl Waiting {
                 "ManagedByNewerOperator",
                 Step,
                 message!(
-                    "a newer operator release rendered this cluster's pods, so this release \
-                     manages the members but leaves the pod template unchanged; stop the older \
-                     operator, or remove the annotation etcd.etcd.io/rendering from the \
-                     StatefulSet to roll back to the older release"
+                    "a newer operator release wrote the pod template. This older operator still \
+                     manages the members, but leaves the template unchanged. Stop the older \
+                     operator or, to roll back, remove the annotation etcd.etcd.io/rendering from \
+                     the StatefulSet"
                 ),
             ),
             Self::Stopping => ("Stopping", Step, message!("pods are stopping, volumes are kept")),
@@ -345,16 +345,16 @@ impl Waiting {
                 "ForeignMember",
                 Fault,
                 message!(
-                    "a managed member has peer URLs that are duplicated or that this operator \
-                     did not assign ({peer_urls:?}): remove it with `etcdctl member remove`, and \
-                     the operator adds it again"
+                    "a managed member has duplicate or unexpected peer URLs ({peer_urls:?}). \
+                     Remove the member with `etcdctl member remove`; the operator then adds it \
+                     again"
                 ),
             ),
             Self::JoinRefused { endpoints, why } => (
                 "JoinRefused",
                 Fault,
                 message!(
-                    "cannot join the cluster at {endpoints} yet, and has not changed it: {why}"
+                    "cannot join the cluster at {endpoints} yet (that cluster is unchanged): {why}"
                 ),
             ),
             Self::Joining { cluster, others } => {
@@ -378,8 +378,8 @@ impl Waiting {
                 Step,
                 message!(
                     "the new member has all data, but serves requests only once the removal of \
-                     {others} is approved. Make sure that member will not be restarted, remove \
-                     it: {word}, then point clients at this cluster immediately"
+                     {others} is approved. Make sure that {others} will not be restarted. Then \
+                     run {word} and immediately point clients at this cluster"
                 ),
             ),
             Self::OtherMembers { others, word } => (
@@ -395,11 +395,11 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "spec.size is 0, which hands the cluster over to its external voters, but \
-                     only {others} would replace {ours} managed members: add external voters, or \
-                     remove these members as the status of the other EtcdCluster describes. To \
-                     stop the cluster instead, set spec.size back to {ours} and remove the \
-                     external members first"
+                    "spec.size 0 hands the cluster over to its external voters, but only {others} \
+                     would replace {ours} managed members. Add external voters, or remove the \
+                     managed members as the other EtcdCluster's status describes. To stop the \
+                     cluster instead, set spec.size back to {ours} and remove the external \
+                     members first"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -407,16 +407,16 @@ impl Waiting {
                 Fault,
                 message!(
                     "the pods belong to etcd cluster {found}, but the status records cluster \
-                     {expected}, so the operator makes no changes; restore the right volumes, or \
-                     create an EtcdCluster with another name for a new cluster"
+                     {expected}, so the operator makes no changes. Restore the right volumes or, \
+                     to start a new cluster, create an EtcdCluster with another name"
                 ),
             ),
             Self::NotOurs(UnownedObject { kind, name, owner }) => (
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "a {kind} named {name} already exists and belongs to {owner}, so the \
-                     operator leaves it unchanged and creates nothing; give this EtcdCluster \
+                    "a {kind} named {name} already exists and belongs to {owner}. The operator \
+                     leaves that object unchanged and creates nothing; give this EtcdCluster \
                      another name"
                 ),
             ),
@@ -434,9 +434,9 @@ impl Waiting {
                 "LoginRequired",
                 Fault,
                 message!(
-                    "{LOGIN_REQUIRED_MESSAGE}: the cluster serves requests but cannot be scaled, upgraded \
-                     or repaired; for such a change, run `etcdctl auth disable` and enable \
-                     authentication again afterwards"
+                    "{LOGIN_REQUIRED_MESSAGE}: the cluster serves requests but cannot be scaled, \
+                     upgraded or repaired. Run `etcdctl auth disable` before such a change, and \
+                     enable authentication again afterwards"
                 ),
             ),
             Self::KubernetesRefuses { what, why } => (
@@ -479,21 +479,21 @@ fn earlier_volumes_message(
 ) -> String {
     let all = claims.len();
     let fewer = format!(
-        " Set spec.size to {all} first: with size {size}, the extra volumes are deleted later."
+        " Set spec.size to {all} first: with size {size}, the operator would delete the extra \
+         PVCs."
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
     let others = others.iter().map(|DeletedCluster { uid, claims }| {
         let claims = claims.join(", ");
-        format!("; volumes of an even earlier cluster with the UID {uid} also exist ({claims})")
+        format!(". An even earlier cluster with the UID {uid} also left PVCs: {claims}")
     });
     format!(
-        "found volumes of an earlier cluster named {name} ({claims}). This cluster would start \
-         without their data, even if it restores a backup, so the operator is waiting. To use \
-         them: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-         {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To start without them: `kubectl annotate \
-         etcdcluster {name} -n {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`, and they \
-         are kept{}",
+        "an earlier cluster named {name} left PVCs behind ({claims}). The operator waits for you \
+         to choose, even if the spec restores a backup. To reuse their data: `kubectl annotate \
+         etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To \
+         keep the PVCs but start without their data: `kubectl annotate etcdcluster {name} -n \
+         {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`{}",
         others.collect::<String>()
     )
 }

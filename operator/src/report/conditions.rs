@@ -195,8 +195,8 @@ fn available_condition(
     if external_members::has_external_voters(desired, observed)
         && external_members::managed_voter_counts(desired, observed, gate).1 == 0
     {
-        let message = "the managed members are not voters yet and serve no requests; only the external \
-             members do";
+        let message = "only the external members serve requests, because the managed members are \
+             not voters yet";
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
     match &observed.membership {
@@ -266,8 +266,8 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
         Defragmentation::Disabled => "defragment each member; the operator disarms the alarm",
     };
     Some(format!(
-        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects \
-         writes: {advice}, or delete keys and run `{COMPACT_COMMAND}`; then {rest}"
+        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. \
+         To make room, {advice}, or delete keys and run `{COMPACT_COMMAND}`. Then {rest}"
     ))
 }
 
@@ -303,8 +303,9 @@ fn paused_condition(plan: &Plan) -> Condition {
     let next = plan.on_hold.as_ref().map(|next| format!("the operator would {next}"));
     let next = next.or_else(|| plan.waiting.as_ref().map(ToString::to_string));
     let message = format!(
-        "the annotation {PAUSED_ANNOTATION} stops the operator from changing members{}",
-        next.as_ref().map_or_else(String::new, |next| format!("; without it, {next}"))
+        "the cluster is paused: the operator changes no members until you remove the annotation \
+         {PAUSED_ANNOTATION}{}",
+        next.as_ref().map_or_else(String::new, |next| format!(". Without the pause, {next}"))
     );
     new_condition(PROGRESSING, next.is_some(), "Paused", message)
 }
@@ -367,8 +368,8 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
     let sizes = claims.filter_map(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
-        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB: the \
-         volume will fill up and crash its member before etcd enforces the quota; raise \
+        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB. The volume \
+         will fill up and crash its member before etcd enforces the quota; raise \
          spec.storage.size, or lower the quota",
         quota >> 20,
         smallest >> 20
@@ -405,11 +406,11 @@ fn has_unattributed_corruption(observed: &Observed) -> bool {
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
-const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs and no majority agrees: do not \
-     delete any member. Once all members respond, a member that differs from a majority is replaced. \
-     Otherwise restore an earlier backup (`kubectl get etcdbackups`, annotation \
-     etcd.etcd.io/restore), or save each member's data with `etcdctl snapshot save` and allow \
-     writes again with `etcdctl alarm disarm`";
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs and no \
+     majority agrees: do not delete any member. Once all members respond, the operator replaces \
+     any member that differs from a majority. If there is still no majority, restore an earlier \
+     backup (`kubectl get etcdbackups`, annotation etcd.etcd.io/restore), or save each member's \
+     data with `etcdctl snapshot save` and allow writes again with `etcdctl alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

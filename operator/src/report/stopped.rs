@@ -53,7 +53,7 @@ pub fn quorum_lost_status(
     let (running, voters) = count_running_voters(cluster.as_ref(), previous, pods);
     let waiting = Waiting::MembershipUnknown {
         why: format!(
-            "{running} of {voters} voters are running, and {} are needed",
+            "{running} of {voters} voters are running, and quorum needs {}",
             quorum_size(voters)
         ),
         trouble: None,

@@ -62,8 +62,8 @@ fn expired_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
-    let message = "the quorum recovery approval is now ignored because its outage is \
-         over; you can remove its annotation";
+    let message = "the outage is over, so the operator now ignores the quorum recovery approval; \
+         you can remove that annotation";
     (after.unused_approvals > before.unused_approvals)
         .then(|| Transition::new(false, "ApprovalUnused", message))
 }

@@ -38,8 +38,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             None if annotated > observed.left.len() / 2 => {
                 return Some(format!(
                     "{name} does not record which member's data it holds, probably because that \
-                     member had just joined: if no other PVC of the earlier cluster is missing, \
-                     delete this one, and the operator replaces its member"
+                     member had just joined. If no other PVC of the earlier cluster is missing, \
+                     delete {name}; the operator then replaces the member"
                 ));
             }
             None => {
@@ -64,8 +64,9 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     check_version_compatible(desired, observed)
 }
 
-const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name (in spec.bootstrap.restore, use the \
-     PVC as the store and member/snap/db under its data directory as the file)";
+const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. In \
+     spec.bootstrap.restore, set store to the PVC, and file to member/snap/db under the data \
+     directory";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

@@ -22,7 +22,7 @@ const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
 /// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether
 /// the leader can reach a new learner, and any voter may become the leader, so every voter's metrics are required.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at its client URL, but needs the metrics to promote a learner safely: serve that URL over plain HTTP and without --listen-client-http-urls";
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at the member's client URL, but needs the metrics to promote a learner safely. Serve that URL over plain HTTP and without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
@@ -52,7 +52,7 @@ fn member_name_or_id(member: &Member) -> String {
 fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
     if host.authenticates {
         return Some(
-            "it has authentication enabled, and the new members have no credentials: run \
+            "authentication is enabled there, and the new members have no credentials. Run \
              `etcdctl auth disable`, and enable it again once the external members have left"
                 .to_owned(),
         );
@@ -85,7 +85,7 @@ fn member_join_blocker(
     let identity = &desired.identity;
     if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
         return Some(format!(
-            "its peer URL uses TLS ({url}), which is not supported for joining: restore a \
+            "its peer URL uses TLS ({url}), which is not supported for joining. Restore a \
              snapshot of the cluster instead"
         ));
     }
@@ -93,21 +93,23 @@ fn member_join_blocker(
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
         return Some(format!(
-            "it has the peer URL of {ours}: if it is left over from an earlier EtcdCluster with \
-             this name, run {leave}; otherwise give this EtcdCluster another name"
+            "it has the peer URL that {ours} needs. If the member is left over from an earlier \
+             EtcdCluster with this name, run {leave}; otherwise give this EtcdCluster another \
+             name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
         return Some(format!(
-            "it advertises the peer URL {url}, which other hosts cannot reach: make it listen \
-             on an address of its host (--listen-peer-urls), and run `etcdctl member update {:x} \
-             --peer-urls=http://ADDRESS:2380`",
+            "it advertises the peer URL {url}, which other hosts cannot reach. Make the member \
+             listen on an address of its host (--listen-peer-urls), and run `etcdctl member \
+             update {:x} --peer-urls=http://ADDRESS:2380`",
             member.id
         ));
     }
     if member.learner {
         return Some(
-            "it is a learner, and etcd allows only one at a time: promote or remove it first"
+            "it is a learner, and etcd allows only one at a time. Promote or remove that learner \
+             first"
                 .to_owned(),
         );
     }
@@ -141,8 +143,8 @@ fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
     if let Err(faulty) = runs.check_known_bugs() {
         let least = faulty.least;
         return Some(format!(
-            "it runs etcd {runs}, which has known bugs that can lose members or data: upgrade \
-             it to {least} first"
+            "it runs etcd {runs}, which has known bugs that can lose members or data. Upgrade the \
+             member to {least} first"
         ));
     }
     let target = desired.version;

@@ -66,7 +66,7 @@ impl fmt::Display for SeedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create { cluster, .. } => {
-                write!(f, "create the PVCs and seed pods of {} initial members", cluster.members)
+                write!(f, "create the PVCs of {} initial members, and seed pods to initialize them", cluster.members)
             }
             Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
@@ -85,7 +85,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
     let progress = format!("{seeded} of {wanted} volumes are seeded");
     let trouble = Some(match first.first_seeding_problem() {
-        Some(trouble) => format!("{progress}; {trouble}"),
+        Some(trouble) => format!("{trouble}; {progress}"),
         None => progress,
     });
     let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
@@ -232,7 +232,36 @@ impl SeedPlanner<'_> {
             Some(class) if claim.class != self.desired.storage_class => format!(
                 "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that class is wrong, delete the PVC"
             ),
-            _ => format!("{name}: {why}"),
+            _ => {
+                let why = format!("{name}: {why}");
+                unbound_claim_message(&claim_name, claim.class.as_deref(), &why).unwrap_or(why)
+            }
         })
+    }
+}
+
+/// Names the StorageClass if the scheduler's message `why` reports an unbound PVC. The scheduler uses the same text
+/// for a missing StorageClass and for a slow provisioner.
+fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<String> {
+    let advice = match class.filter(|it| !it.is_empty()) {
+        Some(class) => format!("check that StorageClass {class} exists and can provision volumes"),
+        None => "it has no StorageClass, so it needs a matching PersistentVolume".to_owned(),
+    };
+    why.contains("unbound immediate PersistentVolumeClaims")
+        .then(|| format!("PVC {claim} is not bound yet: {advice} ({why})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::unbound_claim_message;
+
+    #[test]
+    fn an_unbound_pvc_is_reported_with_its_storage_class() {
+        let why = "Unschedulable: pod has unbound immediate PersistentVolumeClaims";
+        let message = |class| unbound_claim_message("data-0", class, why).expect("a message");
+        let headline = "PVC data-0 is not bound yet: check that StorageClass fast exists";
+        assert!(message(Some("fast")).starts_with(headline));
+        assert!(message(None).contains("has no StorageClass"));
+        assert_eq!(unbound_claim_message("data-0", Some("fast"), "Insufficient memory"), None);
     }
 }

@@ -54,7 +54,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let why = format!(
-            "{}; {name} is removed once this member is healthy",
+            "{}; the removal of {name} waits for this member to be healthy",
             cluster.unhealthy_reason(voter.id)
         );
         let member = cluster.member_name(voter.id);
@@ -141,9 +141,9 @@ pub(in crate::plan) fn partition_advice(
         voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
     let command = approval.kubectl_command(identity);
     let message = format!(
-        "the external members ({names}) may be serving without this operator's members: restore \
-         the network connection between them. Only if they will never start again, confirm their \
-         permanent loss first: {command}"
+        "the external members ({names}) may be serving without this operator's members. Restore \
+         the network connection between the two groups. Only if the external members will never \
+         start again, confirm their permanent loss first: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

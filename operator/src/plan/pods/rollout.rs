@@ -197,7 +197,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
 fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
-        format!("it is this cluster's turn to be updated for the new operator release: {ahead}")
+        format!("this cluster's turn comes in the rollout of the new operator release: {ahead}")
     });
     ahead.or_else(|| external_members::version_change_blocker(cluster))
 }

@@ -25,9 +25,9 @@ use crate::{
 const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
-pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so deleting its pod deletes its data: do not delete the pod before \
-     you have saved the data with `etcdctl snapshot save` or, if that gets no answer, copied \
-     `member/snap/db` out of its data dir";
+pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so deleting its pod \
+     deletes its data: do not delete the pod yet. First save the data with `etcdctl snapshot \
+     save`. If that gets no answer, copy `member/snap/db` out of the data directory";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -113,7 +113,8 @@ pub(in crate::plan) fn save_data_advice(
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{SAVE_DATA_FIRST_HINT}. To continue without saving, and lose any writes that only this member has: `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_DATA_FIRST_HINT}. To skip saving and lose any writes that only {member} has: \
+         `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
@@ -150,7 +151,8 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
         loss.survivors.first().filter(|it| it.index >= newest.raft_index)
     {
         return Some(format!(
-            "if the other voters cannot be brought back, recover from {member}, which has the newest data: {stop}"
+            "if the other voters cannot be brought back, recover from {member}, which has the \
+             newest data. To begin, {stop}"
         ));
     }
     // The external member chooses this URL, and the user pastes the command into a shell.
@@ -241,16 +243,16 @@ fn advice_without_survivor(
     };
     let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
     let fence = external_members_warning(&desired.identity, observed);
-    let from_store = format!("{what}, which keeps the volumes: {command}{fence}");
+    let from_store = format!("{what} (the volumes are kept): {command}{fence}");
     let learner = learner.map(|it| (it.revision, learner_restore_advice(desired, observed, it)));
     let message = match learner {
         None => format!(
-            "no member with data answers: bring back a member's node or volume, or {from_store}{}",
+            "no member with data answers. Bring back a member's node or volume, or {from_store}{}",
             if has_never_served(observed) { NEVER_SERVED_HINT } else { "" }
         ),
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
-            format!("no voter with data answers: bring one back, or {from_store}; {steps}")
+            format!("no voter with data answers. Bring one back, or {from_store}. Also, {steps}")
         }
         Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
     };
@@ -278,13 +280,14 @@ fn advice_with_survivor(
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
-    let start = format!("{}if they cannot be brought back", recovery_warnings(desired, observed));
+    let start = format!("{}if the other members cannot be brought back", recovery_warnings(desired, observed));
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
         (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
     {
         let message = format!(
-            "{start}, restore revision {stored} from the backup store: {}. {member} has only revision {revision}; to \
-             recover from {member} alone and lose the writes after that: {recover}",
+            "{start}, restore revision {stored} from the backup store: {}. {member} has only \
+             revision {revision}. To recover from {member} alone and lose all later writes: \
+             {recover}",
             restore.kubectl_command(identity)
         );
         let advice = Advice { message, approvals: vec![restore, recovery] };
@@ -303,7 +306,8 @@ fn advice_with_survivor(
         (_, None) => String::new(),
     };
     let message = format!(
-        "{start}, recover from {member} alone{compared}, losing writes that only the others had: {recover}"
+        "{start}, recover from {member} alone{compared}. Writes that only the others had will be \
+         lost. To recover, run {recover}"
     );
     Advice { message, approvals: vec![recovery] }
 }
@@ -368,7 +372,7 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
         .map(|given| format!("the annotation value {given:?} does not match this quorum loss; "));
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
-        format!("stop the clients, since {first} takes writes that will be lost; ")
+        format!("stop the clients, because {first} accepts writes that will be lost; ")
     });
     mismatch.into_iter().chain(stop).collect()
 }

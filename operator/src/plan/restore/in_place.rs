@@ -189,8 +189,8 @@ fn restore_blocked_reason(
         None => observed.has_external_voters(&desired.identity),
     };
     if runs && fence::is_any_member_fenced(desired, observed) {
-        let why = "a member is fenced by the annotation etcd.etcd.io/fenced, and the restore would \
-             change its volume: remove the annotation first";
+        let why = "the restore would change the volume of a fenced member: remove the annotation \
+             etcd.etcd.io/fenced first";
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
@@ -198,12 +198,13 @@ fn restore_blocked_reason(
         deleted_claim::member_on_deleted_claim(desired, observed).filter(|_| serves)
     {
         return Some(format!(
-            "the PVC of {member} was deleted, and stopping its pod would delete its data: the member is replaced first"
+            "the PVC of {member} was deleted, and stopping its pod would delete its data. The \
+             operator replaces the member first"
         ));
     }
     if has_external {
-        let why = "the cluster has external members, which would keep serving the old data: remove \
-             them first";
+        let why = "the cluster has external members, which would keep serving the old data. \
+             Remove those members first";
         return Some(why.to_owned());
     }
     restore::check_backup_fits(desired, observed, source).or_else(refused)
@@ -242,7 +243,7 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
-                true => "; to skip this backup, append /anyway to the annotation",
+                true => "; to skip this backup, append /anyway to the annotation's value",
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(" ({message}){advice}"));

@@ -66,7 +66,8 @@ pub(crate) fn rejection_message(
     };
     Some(format!(
         "restore request {value} is rejected and will not run: {why}. Remove the annotation \
-         {RESTORE_ANNOTATION}; to try again, set the annotation again once this message is gone"
+         {RESTORE_ANNOTATION}. To retry, wait until this message is gone, then set the annotation \
+         again"
     ))
 }
 
