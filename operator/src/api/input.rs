@@ -177,6 +177,11 @@ impl SpecParser<'_> {
         if let Some(schema) = known.get(&name) {
             return Some((name, schema));
         }
+        if path == "spec" && name.eq_ignore_ascii_case("replicas") && known.contains_key("size") {
+            let message = format!("spec.{name} is not a valid field: did you mean spec.size?");
+            self.record_field_error("spec.size", message);
+            return None;
+        }
         let Some((meant, schema)) = known.iter().find(|(it, _)| is_similar_name(&name, it)) else {
             let names = known.keys().cloned().collect::<Vec<_>>().join(", ");
             let message = format!("{path}.{name} is not a valid field: expected one of {names}");
@@ -455,6 +460,7 @@ mod tests {
                 json!({"tls": {"enabled": false}}),
                 "spec.tls.enabled is not a valid field: expected one of",
             ),
+            (json!({"replicas": 3}), "spec.replicas is not a valid field: did you mean spec.size?"),
             (json!({"colour": "blue"}), "spec.colour is not a valid field"),
             (json!({"options": []}), "expected an object"),
             (json!({"image": ""}), "spec.image is empty"),

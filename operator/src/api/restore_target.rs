@@ -35,6 +35,19 @@ impl FromStr for RestoreTarget {
     }
 }
 
+/// Returns a hint if `name`, which names no EtcdBackup, looks like a restore target without its leading `@`.
+#[must_use]
+pub fn missing_prefix_hint(name: &str) -> Option<String> {
+    let name = name.trim();
+    let what = match name.parse::<RestoreTarget>() {
+        Ok(RestoreTarget::Revision(_)) => "a revision",
+        Ok(RestoreTarget::Time(_)) => "a point in time",
+        Err(_) if name == "latest" => "the latest state",
+        Err(_) => return None,
+    };
+    Some(format!("to restore {what}, add a leading @, as in \"@{name}\""))
+}
+
 /// Converts the time zone in `text` to an RFC 3339 offset. Accepts the forms that `date`, Go and PostgreSQL print:
 /// `UTC`, `-0500` and `+0100 CET`.
 fn normalize_time_zone(text: &str) -> String {
@@ -72,6 +85,15 @@ mod tests {
         for text in ["", "0", "-5", "yesterday", "10:03", "2026-12-20T10:03:00", "2026-12-20"] {
             assert_eq!(read(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn target_without_its_prefix_gets_a_hint() {
+        for name in ["2026-12-20T10:03:00Z", "812344", "latest"] {
+            let hint = missing_prefix_hint(name).expect("a hint");
+            assert!(hint.contains(&format!("@{name}")), "{hint}");
+        }
+        assert_eq!(missing_prefix_hint("demo-20261220-0600"), None);
     }
 
     #[test]

@@ -45,6 +45,51 @@ impl Schedule {
     }
 }
 
+/// The name and valid range of each cron field, in order.
+const CRON_FIELDS: [(&str, &str); 5] = [
+    ("minute", "0-59"),
+    ("hour", "0-23"),
+    ("day of month", "1-31"),
+    ("month", "1-12"),
+    ("day of week", "0-7"),
+];
+
+/// Says what is wrong with `text`, which does not parse as a [`Schedule`]. The parser's own errors name no field.
+pub(crate) fn describe_cron_error(text: &str) -> String {
+    let written: Vec<&str> = text.split_whitespace().collect();
+    if written.len() == CRON_FIELDS.len() {
+        for (at, (name, range)) in CRON_FIELDS.into_iter().enumerate() {
+            let value = written[at];
+            let mut alone = ["*"; 5];
+            alone[at] = value;
+            if alone.join(" ").parse::<Schedule>().is_err() {
+                return format!("correct the {name} field, {value:?} (its range is {range})");
+            }
+        }
+    }
+    "write five fields (minute, hour, day of month, month, day of week), such as `0 */6 * * *`"
+        .to_owned()
+}
+
 fn to_chrono(time: Timestamp) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(time.as_second(), 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cron_error_names_the_invalid_field() {
+        for (text, expected) in [
+            ("61 * * * *", "minute field, \"61\" (its range is 0-59)"),
+            ("0 25 * * MON", "hour field, \"25\""),
+            ("0 2 * * someday", "day of week field"),
+            ("0 0 3 * * *", "write five fields"),
+            ("", "write five fields"),
+        ] {
+            let message = describe_cron_error(text);
+            assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
 }

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Schedule, continuous};
 use crate::{
-    api::{BackupStatus, DrillStatus},
+    api::{BackupStatus, DrillStatus, schedule::describe_cron_error},
     observe::BackupsView,
 };
 
@@ -44,9 +44,9 @@ pub fn backed_up_condition(
             Ok(schedule) => schedule.never_fires().then(|| format!(
                 "spec.backup.{field} {text:?} never fires: choose a day that exists in that month"
             )),
-            Err(error) => Some(format!(
-                "spec.backup.{field} {text:?} is not a five-field cron expression such as `0 \
-                 */6 * * *`: {error}"
+            Err(_) => Some(format!(
+                "spec.backup.{field} {text:?} is not a valid cron schedule: {}",
+                describe_cron_error(text)
             )),
         }
     });
@@ -72,7 +72,7 @@ fn with_drill_warning(
 ) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
-        message = format!("{message}; warning from the last restore drill: {warning}");
+        message = format!("{message}; warning from the last restore test (drill): {warning}");
     }
     (holds, reason, message)
 }
