@@ -76,7 +76,8 @@ pub enum RewriteError {
     },
     /// Rolling back to this revision would require recreating too many leases that have since expired or been revoked.
     #[error(
-        "more than {MAX_TRACKED_LEASES} leases have ended since revision {0}: choose a later revision"
+        "cannot restore revision {0}, because more than {MAX_TRACKED_LEASES} leases have ended \
+         since then: choose a later revision"
     )]
     Leases(i64),
     /// The changes to replay cannot be read.

@@ -28,16 +28,16 @@ pub enum BackupError {
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "the backup name is already used by an earlier cluster of the same name: {0}. To back up \
-         the current data, choose another name. To restore the earlier backup, reference it and \
-         its cluster in spec.bootstrap.restore of a new cluster"
+        "an earlier cluster of the same name already has a backup with this name: {0}. To back up \
+         the current data, choose another name. To restore the earlier backup, name that backup \
+         and its cluster in spec.bootstrap.restore of a new cluster"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup is older than the cluster, so it must refer to an existing backup, but none was found.
     #[error(
-        "this EtcdBackup predates the cluster, so the backup cannot be taken again, and it is \
-         not among the stored backups of {0}. To restore it, set the original cluster's store, \
-         prefix, namespace and name in spec.bootstrap.restore of a new cluster"
+        "this backup is not among the stored backups of {0}. It cannot be taken again, because the \
+         EtcdBackup predates the cluster. To restore the original backup, set the original \
+         cluster's store, prefix, namespace and name in spec.bootstrap.restore of a new cluster"
     )]
     NotFound(String),
     #[error(transparent)]
@@ -54,8 +54,8 @@ pub enum BackupError {
     #[error("failed to parse the snapshot from member {0}")]
     Unreadable(String, #[source] ReadError),
     #[error(
-        "member {member} sent a snapshot at revision {sent}, although it had already confirmed \
-         revision {confirmed}"
+        "member {member} sent an outdated snapshot: the snapshot ends at revision {sent}, but the \
+         member had already reached revision {confirmed}"
     )]
     Older {
         member: String,

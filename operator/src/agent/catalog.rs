@@ -27,8 +27,8 @@ pub enum CatalogError {
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
     #[error(
-        "the store's credentials are not allowed to list objects, so existing backups cannot be \
-         found: grant s3:ListBucket on the bucket, or storage.objects.list"
+        "the store's credentials are not allowed to list the backups: grant s3:ListBucket (S3) or \
+         storage.objects.list (GCS) on the bucket"
     )]
     NotListed(#[source] object_store::Error),
     #[error("failed to parse backup manifest {0}")]

@@ -47,8 +47,8 @@ pub enum FetchError {
         others: Vec<String>,
     },
     #[error(
-        "several clusters named {cluster} have a matching backup: {}. Select one by giving the \
-         cluster as NAMESPACE/NAME/UID, as listed", format_backup_list(.found)
+        "several clusters named {cluster} have a matching backup: {}. Specify one of these \
+         clusters as NAMESPACE/NAME/UID", format_backup_list(.found)
     )]
     Several {
         cluster: String,
@@ -72,8 +72,8 @@ pub enum FetchError {
     #[error("backup {} {}: set spec.version to {}", .0, .1, .1.made)]
     Version(String, BackupVersionTooNewError),
     #[error(
-        "cannot restore a snapshot file to time {0}, because the file has no timestamps: specify a \
-         revision instead"
+        "cannot restore to {0}, because a snapshot file has no timestamps: specify a revision \
+         instead"
     )]
     NoTimes(Timestamp),
     /// The raw snapshot or data directory is missing or unusable.
@@ -83,7 +83,8 @@ pub enum FetchError {
     Unreadable(String, #[source] database::ReadError),
     /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
-        "the data of {name} takes {} MiB, but the backend quota is {} MiB: raise spec.options.quotaBackendBytes if it is set, otherwise spec.storage.size", size >> 20, quota >> 20
+        "the data of {name} takes {} MiB, but the backend quota is {} MiB: raise \
+         spec.options.quotaBackendBytes or, if that is unset, spec.storage.size", size >> 20, quota >> 20
     )]
     Quota {
         name: String,
@@ -100,13 +101,14 @@ pub enum FetchError {
     #[error("failed to prepare backup {0}")]
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
-    #[error("etcd did not start serving data directory {0}: check `kubectl logs POD -c etcd`")]
+    #[error("etcd did not start on the copy of data directory {0}: check `kubectl logs POD -c \
+         etcd`")]
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
     #[error(
-        "data directory {0} has etcd authentication enabled, so it cannot be restored with its \
-         WAL: set spec.bootstrap.restore.file to its `member/snap/db` file instead, which may \
-         lack the last writes"
+        "data directory {0} has etcd authentication enabled, so it cannot be restored as a whole. \
+         Set spec.bootstrap.restore.file to its `member/snap/db` file instead. That file may lack \
+         the last writes, which are only in the WAL"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
@@ -192,7 +194,7 @@ impl fmt::Display for LatestStateIncomplete {
         match (&self.backup, self.gap.restorable) {
             (Some(name), _) => write!(f, "the snapshot of backup {name} is not in the store")?,
             (None, Some(last)) => {
-                write!(f, "the log file after revision {last} is not in the store")?
+                write!(f, "the change log file after revision {last} is not in the store")?
             }
             (None, None) => {
                 f.write_str("the full backup that the change log starts from is not in the store")?
@@ -201,9 +203,10 @@ impl fmt::Display for LatestStateIncomplete {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". The file is lost, unless the store is a replica that is still being copied. To accept the loss and restore \
-                 revision {last}, set `to: {last}` in spec.bootstrap.restore, or replace `@latest` with `@{last}` in the \
-                 restore annotation"
+                ". If the store is a replica that is still being copied, wait. Otherwise the file \
+                 is lost. To accept the loss and restore revision {last}, set `to: {last}` in \
+                 spec.bootstrap.restore, or replace `@latest` with `@{last}` in the restore \
+                 annotation"
             ),
             None => f.write_str(". Wait for the missing file, or restore an older backup by name"),
         }
@@ -244,8 +247,8 @@ pub enum RawSnapshotError {
     },
     /// The file is from a newer etcd minor version than `reader`, the version that would restore it.
     #[error(
-        "{file} was written by etcd {made}, which {reader} cannot read: set spec.version to a \
-         {made} release"
+        "{file} was written by etcd {made}, and etcd {reader} cannot read it: set spec.version to \
+         a {made} release"
     )]
     Version {
         file: String,

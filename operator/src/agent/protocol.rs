@@ -15,8 +15,8 @@ pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key 
      Secret and reference it in";
 
 /// The end of the error message for restoring a backup that requires login into a cluster without client certificates.
-pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so no client could log in: set spec.tls to give clients \
-     certificates";
+pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so \
+     clients need certificates to log in: set spec.tls to enable client certificates";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str =

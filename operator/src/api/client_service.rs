@@ -56,8 +56,8 @@ impl ClientService {
         let has_address = self.spec.get("clusterIP").is_none_or(|it| it != "None");
         if !ALLOWED_SERVICE_TYPES.contains(&kind) || !has_address {
             errors.push(format!(
-                "{path}.spec must have a cluster IP: do not set clusterIP to None, and use one \
-                 of the types {}",
+                "{path}.spec must have a cluster IP: remove `clusterIP: None`, and set type to one \
+                 of {}",
                 ALLOWED_SERVICE_TYPES.join(", ")
             ));
         }

@@ -85,8 +85,8 @@ impl PodTemplate {
             let mut variables = container["env"].as_array().into_iter().flatten();
             if variables.any(|it| it["name"].as_str().is_some_and(|it| it.starts_with("ETCD_"))) {
                 errors.push(format!(
-                    "{prefix}.containers: etcd ignores ETCD_* variables because it uses a \
-                     configuration file: use spec.options"
+                    "{prefix}.containers sets ETCD_* variables, which etcd ignores because it uses \
+                     a configuration file: use spec.options"
                 ));
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();
@@ -94,8 +94,8 @@ impl PodTemplate {
             let taken = paths.find(|path| is_under_reserved_mount_path(path));
             errors.extend(taken.map(|path| {
                 format!(
-                    "{prefix}.containers: {path} overlaps a volume that the operator mounts: \
-                     choose another path"
+                    "{prefix}.containers has the mountPath {path}, which overlaps a volume that \
+                     the operator mounts: choose another path"
                 )
             }));
         }
@@ -104,8 +104,8 @@ impl PodTemplate {
             volumes.find(|name| RESERVED_VOLUMES.contains(name) || name.starts_with("data-"))
         {
             errors.push(format!(
-                "{prefix}.volumes: the name of volume {name} is reserved by the operator: choose \
-                 another name"
+                "{prefix}.volumes has a volume {name}, but that name is reserved by the operator: \
+                 choose another name"
             ));
         }
         errors.extend(self.pod_spec_error().map(|why| format!("{prefix}: {why}")));

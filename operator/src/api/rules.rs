@@ -120,8 +120,8 @@ impl BackupOptions {
             let (path, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
             if self.schedule.is_none() {
                 errors.push(format!(
-                    "{path} needs spec.backup.schedule: archived writes are replayed on top of \
-                     full backups, and are pruned with them"
+                    "{path} needs spec.backup.schedule: set a schedule, because restoring and \
+                     pruning the change log both depend on full backups"
                 ));
             }
             if continuous.interval_seconds().is_none() {
@@ -141,8 +141,9 @@ impl BackupOptions {
 fn pasted_secret_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
     secret.filter(|it| contains_age_secret_key(&it.name)).map(|_| {
         format!(
-            "{path}.identitySecretRef contains a secret key, which may have been exposed: store \
-         the key in a Secret, and give the name of that Secret here"
+            "{path}.identitySecretRef contains a secret key instead of the name of a Secret. The \
+             key may have been exposed. Store the key in a Secret, and write the name of that \
+             Secret here"
         )
     })
 }
@@ -181,7 +182,7 @@ impl Restore {
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
         if self.data_dir.is_some() && !is_on_a_volume {
             errors.push(format!(
-                "{path}.dataDir needs a store.volume: for a data directory in a bucket, set \
+                "{path}.dataDir needs a store.volume. If the data directory is in a bucket, set \
                  {path}.file to its `member/snap/db` file"
             ));
         }

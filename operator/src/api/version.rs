@@ -61,20 +61,20 @@ pub const DEFAULT_VERSION: &str = "3.6.17";
 pub enum VersionChangeError {
     /// The downgrade would skip a minor release.
     #[error(
-        "etcd is downgraded one minor version at a time, and the cluster runs {from} but the \
-         spec requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor - 1
+        "cannot go from {from} to {to}, because etcd is downgraded one minor version at a time: \
+         set spec.version to a release of {}.{} first", from.major, from.minor - 1
     )]
     Downgrade { from: EtcdVersion, to: EtcdVersion },
     /// The upgrade would skip a minor release.
     #[error(
-        "etcd is upgraded one minor version at a time, and the cluster runs {from} but the spec \
-         requests {to}; set spec.version to a release of {}.{} first", from.major, from.minor + 1
+        "cannot go from {from} to {to}, because etcd is upgraded one minor version at a time: set \
+         spec.version to a release of {}.{} first", from.major, from.minor + 1
     )]
     Skips { from: EtcdVersion, to: EtcdVersion },
     /// A member's patch release is too old to upgrade directly to the next minor release.
     #[error(
         "upgrading to etcd {to} requires {least} or later, but a member runs {from}: set \
-         spec.version to the latest {}.{} first", least.major, least.minor
+         spec.version to the latest {}.{} release first", least.major, least.minor
     )]
     TooEarly {
         from: EtcdVersion,

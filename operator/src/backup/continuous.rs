@@ -52,8 +52,8 @@ pub(super) fn continuous_backup_condition(
     archiver?;
     let since = continuous_backup_status(backups)?.since?.0;
     let message = format!(
-        "every write is archived within seconds; point-in-time recovery is available from \
-         {since}, with a retention of {keep}"
+        "every write is archived within seconds; point-in-time recovery can restore any time since \
+         {since} (retention: {keep})"
     );
     Some((true, "Continuous", message))
 }

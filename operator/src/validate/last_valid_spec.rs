@@ -79,12 +79,13 @@ pub(crate) fn resolve_valid_spec<'a>(
             }
             let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
             let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
-                true => ", but backups are suspended because they would not be encrypted",
+                true => ". That spec has no backup encryption, so backups are suspended",
                 false => "",
             };
             Ok(LastValidSpec {
                 cluster: Cow::Owned(earlier),
-                why: Some(format!("{invalid}; the cluster keeps its last valid spec{but}")),
+                why: Some(format!("{invalid} (the cluster keeps its last valid spec until you fix \
+                     this){but}")),
                 note: text.cloned(),
             })
         }
@@ -208,13 +209,13 @@ fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
 fn pruned_fields_message(lost: &[String]) -> String {
     let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
     let off = if lost.iter().any(|it| it == "tls") {
-        "; to serve without TLS, write `tls: {mode: Disabled}`"
+        ". To serve without TLS, write `tls: {mode: Disabled}`"
     } else {
         ""
     };
     format!(
-        "an older CRD pruned {} from the spec; the cluster keeps the previous settings; add \
-         the pruned fields to the spec again{off}",
+        "an older CRD pruned {} from the spec. The cluster keeps the previous settings. With the \
+         current CRD installed, add the pruned fields to the spec again{off}",
         fields.join(" and ")
     )
 }

@@ -65,7 +65,7 @@ pub enum InvalidSpec {
     #[error(transparent)]
     Faulty(#[from] KnownBugError),
     /// `spec.storage.size` is not a positive byte quantity.
-    #[error("spec.storage.size {size:?} is not an amount of bytes: write a quantity such as 8Gi")]
+    #[error("spec.storage.size {size:?} is not a valid size: write a quantity such as 8Gi")]
     StorageSize { size: String },
     /// The election timeout is less than five heartbeat intervals.
     #[error(
@@ -147,7 +147,8 @@ fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired,
         None => None,
         Some((tls, None)) => tls,
         Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
-            refused.get_or_insert(format!("{invalid}; the name is ignored"));
+            refused.get_or_insert(format!("{invalid}; the operator leaves that name out of the \
+                 certificates"));
             tls
         }
         Some((_, Some(invalid))) => return Err(invalid),

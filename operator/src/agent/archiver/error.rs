@@ -32,8 +32,8 @@ pub enum ArchiverError {
     Damaged(String, #[source] LogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(
-        "the cluster does not match the change log in the store: {0}. After a quorum recovery, \
-         increase --recoveries"
+        "the cluster does not match the change log in the store: {0}. If the cluster was recovered \
+         from quorum loss, run the archiver with a higher --recoveries"
     )]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.

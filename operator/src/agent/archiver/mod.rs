@@ -164,7 +164,7 @@ impl LogArchiver<'_> {
             Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
                 if self.needs_fragments =>
             {
-                Some("the next revision is too large for etcd to send in time".to_owned())
+                Some("etcd timed out sending the next revision, which is too large".to_owned())
             }
             _ => None,
         };
@@ -178,7 +178,8 @@ impl LogArchiver<'_> {
             // The next backup is likely to be outrun in the same way.
             self.start_log_awaiting_backup(&member, history).await?;
         }
-        let why = format!("the change log ends at revision {last}, and {obstacle}");
+        let why = format!("the change log ends at revision {last} and cannot continue, because \
+             {obstacle}");
         Err(ArchiverError::NoBackup(why).into())
     }
 
@@ -221,7 +222,8 @@ impl LogArchiver<'_> {
         let is_near = |last| revision - last <= MAX_CATCH_UP_REVISIONS && !self.is_log_stuck;
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
-            return needed(format!("the store has no full backup for cluster history {history}"));
+            return needed(format!("the store has no full backup since the cluster was last \
+                 created, restored or recovered (history ID {history})"));
         };
         let (last, origin) = (position.last, position.origin);
         if revision - last > MAX_CATCH_UP_REVISIONS {

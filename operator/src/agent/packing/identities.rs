@@ -25,22 +25,20 @@ pub enum KeyFileError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecryptionKeyError {
     #[error(
-        "it is encrypted, but no decryption key is configured: put the `age-keygen` key file in \
-         a Secret and reference it in spec.backup.identitySecretRef, or in \
-         spec.bootstrap.restore.identitySecretRef of a new cluster (command line: --identity \
-         FILE)"
+        "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
+         Secret in spec.backup.identitySecretRef (for a new cluster, in \
+         spec.bootstrap.restore.identitySecretRef). On the command line, use --identity FILE"
     )]
     NotNamed,
     #[error(
-        "it is encrypted, but the identitySecretRef Secret (command line: --identity) is \
-         missing or has no {SECRET_KEY_PREFIX} line: create it from the `age-keygen` key file, without \
-         a passphrase"
+        "the Secret named in identitySecretRef (or the --identity file) is missing or has no \
+         {SECRET_KEY_PREFIX} line. Create the Secret from the `age-keygen` key file, without a \
+         passphrase"
     )]
     NoKey,
     /// Decryption failed, and a key file contains a malformed secret key, which may be the one that was needed.
     #[error(
-        "it is encrypted, and the secret key on line {line} of {file} is truncated or \
-         malformed: copy the key again"
+        "the secret key on line {line} of {file} is truncated or malformed. Copy the key again"
     )]
     Misspelt {
         file: String,
@@ -48,8 +46,8 @@ pub enum DecryptionKeyError {
         line: usize,
     },
     #[error(
-        "it is encrypted with a different key: add the secret key that was in use at backup \
-         time to the identitySecretRef Secret (command line: --identity)"
+        "it is encrypted with a different key. Add the secret key that was in use at backup time \
+         to the Secret named in identitySecretRef (or to the --identity file)"
     )]
     OtherKey,
 }

@@ -43,8 +43,8 @@ pub enum StoreError {
     NoIdentity(&'static str),
     /// An Azure store uses a ServiceAccount but does not set `account`.
     #[error(
-        "an Azure store that uses a ServiceAccount must name its storage account: set the \
-         store's account field"
+        "the Azure store has a serviceAccountName but no account: set account to the name of the \
+         storage account"
     )]
     NoAccount,
     /// The cloud provider did not issue credentials for the ServiceAccount.
@@ -52,8 +52,8 @@ pub enum StoreError {
     NotIdentified(#[source] object_store::Error),
     /// The endpoint is not Azure Blob Storage, so it must not receive the workload identity token.
     #[error(
-        "the store's ServiceAccount can only be used with Azure Blob Storage, not with {0}: \
-         remove endpoint, or use an account key"
+        "the store's ServiceAccount can only be used with Azure Blob Storage, not with {0}: remove \
+         endpoint from the store, or use an account key"
     )]
     NotOfAzure(String),
     /// The store's configuration is invalid, or its directory cannot be opened.
@@ -64,7 +64,7 @@ pub enum StoreError {
     NotListed(#[source] object_store::Error),
     /// The bucket or container does not exist.
     #[error(
-        "{0} does not exist in the store: create it or, if the endpoint includes its name, \
+        "{0} does not exist in the store: create it. If the endpoint URL includes that name, \
          remove the name from the endpoint"
     )]
     NoBucket(String, #[source] object_store::Error),

@@ -47,7 +47,9 @@ const GO_UINT32_FLAG_TYPE: FlagType = NumberUpTo(u32::MAX as u64);
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
 /// The error for a spec that enables etcd's corruption check at start-up, which kubeadm's configuration enables.
-const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would keep healthy members from starting: remove it; spec.options.compactHashCheck detects corruption by majority";
+const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would \
+     keep healthy members from starting. Remove it, and use spec.options.compactHashCheck to \
+     detect corruption";
 
 #[derive(Clone, Copy)]
 enum NameInEtcd35 {
@@ -160,7 +162,8 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     let names: Vec<&str> = SUPPORTED_FLAGS.iter().map(|(name, ..)| *name).collect();
     let names = names.join(", ");
     Some(format!(
-        "is set by the operator or not supported: remove it; the supported flags are {names}"
+        "cannot be set, because the operator manages it or does not support it. Remove the flag. \
+         The supported flags are {names}"
     ))
 }
 
@@ -196,7 +199,8 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
     if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {
         return Some(format!(
-            "distributed-tracing-sampling-rate is per million spans: set it to at most {MAX_SAMPLING_RATE}"
+            "distributed-tracing-sampling-rate counts samples per million spans: set it to at most \
+             {MAX_SAMPLING_RATE}"
         ));
     }
     if (value("tls-min-version"), value("tls-max-version")) == (Some("TLS1.3"), Some("TLS1.2")) {
@@ -231,7 +235,7 @@ fn expected_format(form: FlagType) -> String {
         TokenProvider => {
             "simple, or jwt with its options, such as jwt,sign-method=RS256,priv-key=/jwt/key.pem,ttl=10m"
         }
-        Origins => "URLs with a port and no path, such as https://shop.example:443, or * alone",
+        Origins => "URLs with a port and no path, such as https://shop.example:443, or a single *",
         NumberUpTo(max) => return format!("a whole number up to {max}"),
         Tls => "TLS1.2 or TLS1.3",
         Number => "a whole number",

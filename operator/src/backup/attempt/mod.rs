@@ -93,9 +93,9 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "the data of EtcdCluster {name} was replaced before this backup was taken: after \
-             a restore, the old data is in the EtcdBackup with the annotation \
-             etcd.etcd.io/before-restore, if there is one"
+            "the data of EtcdCluster {name} was replaced before this backup was taken. If a \
+             restore replaced the data, look for the old data in an EtcdBackup with the annotation \
+             etcd.etcd.io/before-restore"
         );
         return failed_backup_step(
             seen,
@@ -203,8 +203,8 @@ fn handle_pod_success(
 ) -> BackupStep {
     let Ok(AgentOutcome { backup, pruned }) = serde_json::from_str::<AgentOutcome>(output) else {
         let message = format!(
-            "the backup pod succeeded, but its termination message is not a backup result: \
-             {output:?}"
+            "the backup pod succeeded, but the operator cannot parse the result in its termination \
+             message: {output:?}"
         );
         let status = status.with_wait_reason(BackupWaitReason::AttemptFailed, message);
         let status = EtcdBackupStatus { phase: BackupPhase::Failed, ..status };

@@ -37,8 +37,8 @@ fn resolve_cluster_and_store<'a>(
         .ok_or_else(|| format!("there is no EtcdCluster named {name} in this namespace"))?;
     if cluster.spec.encryption_unclear {
         return Err(format!(
-            "EtcdCluster {name} requests encryption, but its spec is invalid: fix the errors in \
-             its conditions"
+            "EtcdCluster {name} requests encryption, but its spec is invalid: fix the errors that \
+             its Ready condition lists"
         ));
     }
     let store = resolve_store(seen.backup, cluster)?;
