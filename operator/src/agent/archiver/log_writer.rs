@@ -149,20 +149,35 @@ impl LogWriter {
         member: &MemberClient,
         revisions: Vec<RevisionWrites>,
     ) -> Result<(), ConnectionOrFatalError> {
-        self.record_lease_ttls(member, &revisions).await?;
+        let ttls = self.look_up_lease_ttls(member, &revisions).await?;
+        Ok(self.append_with_leases(revisions, &ttls).await?)
+    }
+
+    /// Appends `revisions`, each after the TTLs of its leases. A restore may start at any file, so a file that begins
+    /// in the middle of `revisions` repeats the TTLs that it needs.
+    async fn append_with_leases(
+        &mut self,
+        revisions: Vec<RevisionWrites>,
+        ttls: &BTreeMap<i64, i64>,
+    ) -> Result<(), ArchiverError> {
         for writes in revisions {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
             if revision == last && !self.matches_last_revision(&writes) {
                 let what = format!("the writes of revision {last} differ from those in the log");
-                return Err(ArchiverError::OtherHistory(what).into());
+                return Err(ArchiverError::OtherHistory(what));
             }
             if revision <= last {
                 continue;
             }
             if revision > last + 1 {
                 let what = format!("the watch skipped from revision {last} to {revision}");
-                return Err(ArchiverError::NoBackup(what).into());
+                return Err(ArchiverError::NoBackup(what));
+            }
+            for (&id, &ttl) in writes.iter().filter_map(|it| ttls.get_key_value(&it.kv.lease)) {
+                if self.leases.insert(id, ttl).is_none() {
+                    self.file.append_lease(id, ttl)?;
+                }
             }
             self.writes.clone_from(&writes);
             self.fingerprint = None;
@@ -183,30 +198,22 @@ impl LogWriter {
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
 
-    /// Asks `member` for the TTL of each lease in `revisions` that the log file lacks, and appends the TTLs.
-    async fn record_lease_ttls(
+    /// Returns the TTL of each lease in `revisions`, by lease ID. Asks `member` for those that the log file lacks.
+    async fn look_up_lease_ttls(
         &mut self,
         member: &MemberClient,
         revisions: &[RevisionWrites],
-    ) -> Result<(), ConnectionOrFatalError> {
-        let named = revisions.iter().flatten().map(|it| it.kv.lease).filter(|it| *it != 0);
-        let mut new: Vec<i64> = named.filter(|it| !self.leases.contains_key(it)).collect();
-        new.sort_unstable();
-        new.dedup();
-        let look_up = async |id| {
-            let ttl = member.granted_lease_ttl(id).await?;
-            Ok::<_, EtcdCallError>((id, ttl.unwrap_or(EXPIRED_LEASE_TTL_SECONDS)))
-        };
-        let lookups = stream::iter(new).map(look_up).buffered(MAX_CONCURRENT_LEASE_LOOKUPS);
-        let ttls: Vec<_> = lookups.try_collect().await?;
+    ) -> Result<BTreeMap<i64, i64>, EtcdCallError> {
         if self.leases.len() > MAX_CACHED_LEASES {
             self.leases.clear();
         }
-        for (id, granted) in ttls {
-            self.file.append_lease(id, granted)?;
-            self.leases.insert(id, granted);
-        }
-        Ok(())
+        let ids = revisions.iter().flatten().map(|it| it.kv.lease).filter(|it| *it != 0);
+        let ids: BTreeMap<_, _> = ids.map(|id| (id, self.leases.get(&id).copied())).collect();
+        let look_up = async |(id, logged): (i64, Option<i64>)| {
+            let ttl = if logged.is_some() { logged } else { member.granted_lease_ttl(id).await? };
+            Ok((id, ttl.unwrap_or(EXPIRED_LEASE_TTL_SECONDS)))
+        };
+        stream::iter(ids).map(look_up).buffered(MAX_CONCURRENT_LEASE_LOOKUPS).try_collect().await
     }
 
     pub(super) async fn upload_log_file(&mut self) -> Result<(), ArchiverError> {
@@ -232,5 +239,44 @@ impl LogWriter {
         // Each file records its own lease TTLs, because a lease ID may be reused.
         self.leases.clear();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::position::ResumeSource, *};
+    use crate::{
+        backend::SystemClock,
+        database::{KeyValue, WriteEvent},
+    };
+
+    #[tokio::test]
+    async fn a_file_that_begins_within_a_batch_has_the_ttls_of_its_leases() {
+        let store = Arc::new(object_store::memory::InMemory::new());
+        let (until, origin) = (Timestamp::UNIX_EPOCH, ResumeSource::Log);
+        let position = ResumePosition {
+            last: 1,
+            until,
+            writes: vec![],
+            fingerprint: None,
+            made_by: None,
+            origin,
+        };
+        let (history, clock) = (HistoryId { cluster: 1, recoveries: 0 }, Arc::new(SystemClock));
+        let mut writer =
+            LogWriter::new(store.clone(), "log".into(), history, position, None, clock)
+                .expect("a writer");
+        let revisions = [(2, 18 << 20), (3, 1)].map(|(mod_revision, size)| {
+            let mut value = vec![0; size];
+            fastrand::Rng::with_seed(1).fill(&mut value);
+            let kv =
+                KeyValue { mod_revision, lease: 7, value: value.into(), ..KeyValue::default() };
+            vec![WriteEvent { is_deletion: false, kv }]
+        });
+        writer.append_with_leases(revisions.into(), &[(7, 3600)].into()).await.expect("appended");
+        assert!(writer.uploaded_bytes() > 0, "the first revision fills a file");
+        let (_, second) = writer.file.finish(until, until).expect("a file");
+        let lines = zstd::decode_all(second.as_slice()).expect("zstd");
+        assert!(String::from_utf8_lossy(&lines).contains(r#"{"lease":{"id":7,"granted":3600}}"#));
     }
 }
