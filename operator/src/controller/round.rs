@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     execute::{ActionOutcome, Executor, TaskResult, WriteFailed, with_task_results},
-    observe::{ClusterObjects, Observed},
+    observe::{ClusterObjects, LiveObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
     report,
 };
@@ -62,7 +62,8 @@ impl ReconcileRound<'_> {
         let outcome = done.as_ref().unwrap_or(&ActionOutcome::Nothing);
         let electing = self.may_be_electing_leader(observed, observation.began);
         let state = with_task_results(observation.observed, results);
-        let is_reported = self.report_status(&plan, &state, outcome, electing).await?;
+        let is_reported =
+            self.report_status(&plan, (&state, &observation.live), outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
         if !is_reported {
             return Ok(NextRoundTiming::Now);
@@ -92,7 +93,7 @@ impl ReconcileRound<'_> {
     async fn report_status(
         &mut self,
         plan: &Plan,
-        observed: &Observed,
+        (observed, live): (&Observed, &LiveObjects),
         outcome: &ActionOutcome,
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {
@@ -127,6 +128,9 @@ impl ReconcileRound<'_> {
         }
         if self.reload_status_if_stale().await {
             return Ok(false);
+        }
+        if observed.refused_write.is_none() {
+            self.executor().annotate_new_pvcs(live, &status).await;
         }
         self.write_status(status).await?;
         Ok(true)

@@ -431,6 +431,21 @@ impl Executor<'_> {
         refused.map_or(Ok(()), Err)
     }
 
+    /// Annotates the PVCs of new members before `status` shows those members. A user who sees them may delete the
+    /// cluster at once, and only annotated PVCs can be adopted. The next reconcile retries and reports a failure.
+    pub(crate) async fn annotate_new_pvcs(&self, live: &LiveObjects, status: &EtcdClusterStatus) {
+        let claims = live.claims.iter().filter(|(_, claim)| {
+            let member = status.members.iter().find(|it| it.volume == claim.metadata.uid);
+            member.is_some_and(|it| it.version.is_some())
+                && !claim.annotations().contains_key(MEMBER_ANNOTATION)
+        });
+        let claims = claims.map(|(ordinal, claim)| (*ordinal, claim.clone())).collect();
+        let new = LiveObjects { claims, ..LiveObjects::default() };
+        if let Err(failed) = self.reconcile_pvc_ownership(&new, status).await {
+            tracing::debug!(%failed, "failed to annotate the PVC of a new member");
+        }
+    }
+
     /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
     /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
     async fn remove_owner_reference(

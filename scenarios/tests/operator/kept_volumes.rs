@@ -1,9 +1,13 @@
 //! Tests that a new cluster adopts the retained volumes of a deleted one after the `use-volumes` approval.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
+use futures::TryStreamExt;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::{ResourceExt, api::DeleteParams};
+use kube::{
+    ResourceExt,
+    api::{DeleteParams, WatchEvent, WatchParams},
+};
 use serde_json::{Value, json};
 use simulator::determinism::simulate;
 use tokio::time::{Instant, sleep};
@@ -139,6 +143,29 @@ fn each_deletion_needs_a_new_approval_and_older_volumes_stay_usable() {
         stage.annotate(USE_VOLUMES_ANNOTATION, &first).await;
         stage.until_settled(3).await;
         assert_eq!(stage.get(0, "kept").await.as_deref(), Some("october"));
+    });
+    run.expect("a simulation");
+}
+
+#[test]
+fn a_member_is_reported_only_after_its_pvc_is_annotated() {
+    let run = simulate(64, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        stage.create_with(cluster_spec(1, &json!({}))).await;
+        stage.until_settled(1).await;
+        stage.scale(3).await;
+        let events = stage.clusters().watch(&WatchParams::default(), "0").await;
+        let mut events = pin!(events.expect("a watch"));
+        let mut reported = 0;
+        while reported < 3 {
+            let event = events.try_next().await.expect("an event").expect("an open watch");
+            let WatchEvent::Modified(cluster) = event else { continue };
+            let members = cluster.data["status"]["members"].as_array().expect("members");
+            reported = members.iter().filter(|it| it["version"].is_string()).count();
+            let mut claims = stage.all::<PersistentVolumeClaim>().await;
+            claims.retain(|it| it.annotations().contains_key("etcd.etcd.io/member"));
+            assert!(claims.len() >= reported, "{} PVCs for {reported} members", claims.len());
+        }
     });
     run.expect("a simulation");
 }
