@@ -15,7 +15,7 @@ use super::{
     command::{Command, KeyVersionDump, LeaseDump, Op, ReplicatedStateDump},
     failure::Failure,
     membership::Membership,
-    store::{Store, txn_leases},
+    store::Store,
     version::{Quirks, Version},
 };
 
@@ -94,7 +94,8 @@ impl ReplicatedState {
                 Ok(Applied::Delete(response))
             }
             Op::Txn(txn) => {
-                txn_leases(txn).into_iter().try_for_each(|lease| self.check_lease_exists(lease))?;
+                let leases = self.store.write().required_leases(txn);
+                leases.into_iter().try_for_each(|lease| self.check_lease_exists(lease))?;
                 let mut response = self.store.write().txn(txn)?;
                 response.header = self.header_at_current_revision();
                 Ok(Applied::Txn(response))

@@ -17,10 +17,7 @@ use super::failure::Failure;
 
 pub(super) use range::{Span, check_range};
 pub(super) use rows::decode_row;
-pub(super) use txn::{
-    check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes,
-    referenced_leases as txn_leases,
-};
+pub(super) use txn::{check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes};
 
 const EMPTY_DATABASE_BYTES: i64 = 20_480;
 const KEY_OVERHEAD_BYTES: usize = 64;

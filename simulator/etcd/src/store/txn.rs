@@ -120,16 +120,6 @@ pub(crate) fn has_puts(request: &PbTxnRequest) -> bool {
     })
 }
 
-pub(crate) fn referenced_leases(request: &PbTxnRequest) -> Vec<i64> {
-    let ops = request.success.iter().chain(&request.failure);
-    ops.flat_map(|op| match &op.request {
-        Some(Op::RequestPut(put)) if put.lease != 0 => vec![put.lease],
-        Some(Op::RequestTxn(txn)) => referenced_leases(txn),
-        _ => Vec::new(),
-    })
-    .collect()
-}
-
 impl Store {
     pub(crate) fn execute_read_only_txn(
         &self,
@@ -144,6 +134,18 @@ impl Store {
 type TxnBranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
+    /// Returns the lease IDs of the puts that `request` would execute. etcd ignores leases in the other branches.
+    pub(crate) fn required_leases(&self, request: &PbTxnRequest) -> Vec<i64> {
+        let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
+        let branch = if succeeded { &request.success } else { &request.failure };
+        let leases = branch.iter().flat_map(|op| match &op.request {
+            Some(Op::RequestPut(put)) if put.lease != 0 => vec![put.lease],
+            Some(Op::RequestTxn(txn)) => self.required_leases(txn),
+            _ => Vec::new(),
+        });
+        leases.collect()
+    }
+
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
         let mut path = TxnBranchChoices::new();
         self.choose_and_check_branches(request, &mut path)?;
@@ -310,5 +312,16 @@ mod tests {
         assert_eq!(check(Op::RequestDeleteRange(delete)), Err(Failure::DuplicateKey));
         assert_eq!(check(put("a", false)), Err(Failure::DuplicateKey));
         assert_eq!(check(put("b", false)), Ok(()));
+    }
+
+    #[test]
+    fn only_the_executed_branch_needs_its_leases() {
+        let put = |lease| Op::RequestPut(PbPutRequest { lease, ..PbPutRequest::default() });
+        let mut nested = txn(vec![put(1)]);
+        nested.failure = txn(vec![put(2)]).success;
+        assert_eq!(
+            Store::default().write().required_leases(&txn(vec![Op::RequestTxn(nested)])),
+            [1]
+        );
     }
 }
