@@ -13,7 +13,9 @@ use operator::{
     agent::MISSING_IDENTITY_MESSAGE,
     api::{
         BackupPhase, EtcdBackup,
-        restore_target::{InvalidRestoreTarget, RestoreTarget},
+        restore_target::{
+            InvalidRestoreTarget, RestoreTarget, is_possible_backup_name, missing_prefix_hint,
+        },
     },
 };
 
@@ -127,8 +129,12 @@ async fn describe_valid_backup_target(
     backup: &str,
 ) -> Result<String, PluginError> {
     let backups = session.namespaced_api::<EtcdBackup>();
-    let found = backups.get_opt(backup).await;
+    let found =
+        if is_possible_backup_name(backup) { backups.get_opt(backup).await } else { Ok(None) };
     let found = found.map_err(map_kube_error(format!("read EtcdBackup {backup}")))?;
+    if let (None, Some(hint)) = (&found, missing_prefix_hint(backup)) {
+        return fail_with_message(format!("there is no EtcdBackup {backup}: {hint}"));
+    }
     let found = found.ok_or_else(|| {
         PluginError::Refused(format!(
             "there is no EtcdBackup {backup}: `kubectl get etcdbackups -n {}` lists them",

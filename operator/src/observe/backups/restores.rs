@@ -19,7 +19,10 @@ use crate::{
     api::{
         BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
         EtcdCluster, RestorePhase, SecretReference, legacy_messages,
-        restore_target::{InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget},
+        restore_target::{
+            InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, is_possible_backup_name,
+            missing_prefix_hint,
+        },
         version::EtcdVersion,
     },
     cluster::{
@@ -483,12 +486,19 @@ impl RestoreResolver<'_> {
 
     async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, RestoreSourceError> {
         let namespace = &self.desired.identity.namespace;
-        let found = self.backup_api().get_opt(name).await;
+        let found = if is_possible_backup_name(name) {
+            self.backup_api().get_opt(name).await
+        } else {
+            Ok(None)
+        };
         let found = found.map_err(|error| {
             RestoreSourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
         })?;
-        let backup =
-            found.ok_or_else(|| format!("there is no EtcdBackup named {name} in {namespace}"))?;
+        let backup = found.ok_or_else(|| {
+            let hint = missing_prefix_hint(name).filter(|_| self.cluster.is_bootstrapped());
+            let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+            format!("there is no EtcdBackup named {name} in {namespace}{hint}")
+        })?;
         let spec = backup.spec;
         let status = backup.status.unwrap_or_default();
         let is_unknown = status.attempts == 0 && status.store.is_none();
