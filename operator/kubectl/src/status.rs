@@ -169,9 +169,10 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
 
 /// If no running member could be queried, returns the first one's error. The likely cause is failed port forwarding.
 fn error_if_no_member_responds(explanation: &Explanation) -> Option<&str> {
-    let mut running = explanation.members.iter().filter(|it| it.pod.starts_with("runs")).peekable();
+    let mut running =
+        explanation.members.iter().filter(|it| it.has_query_failed.is_some()).peekable();
     let first = running.peek()?.says.as_str();
-    running.all(|it| it.says.starts_with("unknown")).then_some(first)
+    running.all(|it| it.has_query_failed == Some(true)).then_some(first)
 }
 
 async fn format_warning_events(session: &Session, name: &str) -> String {

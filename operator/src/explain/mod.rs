@@ -85,6 +85,9 @@ pub struct MemberSummary {
     pub role: &'static str,
     /// Summary of the member's status response, or the reason why there is none.
     pub says: String,
+    /// Whether the status request failed. `None` unless the member's pod is running.
+    #[serde(skip)]
+    pub has_query_failed: Option<bool>,
     /// Whether the member counts as healthy. `None` for non-voters.
     pub healthy: Option<bool>,
     pub pod: String,
@@ -180,6 +183,9 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
                     None => "no member",
                 },
                 says: describe_member_status(observed, ordinal),
+                has_query_failed: (observed.pods.get(&ordinal))
+                    .filter(|pod| pod.running && !pod.terminating && pod.trouble.is_none())
+                    .map(|_| observed.reports.get(&ordinal).is_some_and(Result::is_err)),
                 healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
                 pod: describe_pod(observed, ordinal),
                 volume: describe_pvc(observed, ordinal),
@@ -204,6 +210,7 @@ fn summarize_external_member(
             Some(report) => describe_status_response(report),
             None => format!("unknown: {}", observed.external_unresponsive_reason(member)),
         },
+        has_query_failed: None,
         healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
         pod: format!("none, external member ({})", member.client_urls.join(", ")),
         volume: "not managed by this operator".to_owned(),
@@ -238,13 +245,14 @@ fn describe_status_response(report: &MemberStatusResponse) -> String {
 fn describe_pod(observed: &Observed, ordinal: u32) -> String {
     let Some(pod) = observed.pods.get(&ordinal) else {
         let is_seeding = observed.seeds.contains_key(&ordinal);
-        return if is_seeding { "a seed pod, which initializes the volume" } else { "none" }.to_owned();
+        return if is_seeding { "a seed pod, which initializes the volume" } else { "none" }
+            .to_owned();
     };
     let state = match (pod.terminating, pod.running, &pod.trouble) {
         (true, ..) => "being deleted".to_owned(),
         (_, _, Some(trouble)) => trouble.clone(),
-        (_, true, None) => "runs".to_owned(),
-        (_, false, None) => "starts".to_owned(),
+        (_, true, None) => "running".to_owned(),
+        (_, false, None) => "starting".to_owned(),
     };
     let address = pod.ip.as_deref().unwrap_or("no address");
     format!("{state} ({address})")
@@ -293,7 +301,10 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     }
     notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
     if desired.paused {
-        let next = plan.on_hold.as_ref().map(|next| format!(". Without the pause, the operator would {next}"));
+        let next = plan
+            .on_hold
+            .as_ref()
+            .map(|next| format!(". Without the pause, the operator would {next}"));
         let next = next.unwrap_or_default();
         notes.push(format!(
             "the cluster is paused: the operator changes no members until you remove the \
