@@ -1,8 +1,14 @@
-//! Generates the list of built-in scenarios from `files/*.scenario`.
+//! Checks the build flags, and generates the list of built-in scenarios from `files/*.scenario`.
 
 use std::{env, error::Error, fmt::Write, fs, path::Path};
 
+const MISSING_FLAG: &str = "simulations need `--cfg tokio_unstable`: add it to RUSTFLAGS. With `cargo install --git`, \
+     also install protoc (Debian: protobuf-compiler). A checkout needs neither, unless RUSTFLAGS is set.";
+
 fn main() -> Result<(), Box<dyn Error>> {
+    if env::var_os("CARGO_CFG_TOKIO_UNSTABLE").is_none() {
+        println!("cargo::error={MISSING_FLAG}");
+    }
     println!("cargo::rerun-if-changed=files");
     let mut files = Vec::new();
     for entry in fs::read_dir("files")? {
