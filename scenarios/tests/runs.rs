@@ -94,7 +94,11 @@ fn traffic_multiplier_lasts_for_the_given_duration() {
 #[test]
 fn fault_without_a_target_fails_a_strict_run() {
     let run = run_steps_strict("in 1s: kill a learner\nwait 2s");
-    assert_eq!(run["reason"], "found no target when it was due: `kill a learner`");
+    assert_eq!(
+        run["reason"],
+        "found no target when it was due: `kill a learner`. The operator passed every check; the \
+         run fails only because --strict rejects a scenario that leaves something untested"
+    );
 }
 
 #[test]

@@ -174,7 +174,10 @@ impl Report {
         let first = self.untested_reasons().into_iter().next();
         if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
-            self.reason = Some(reason);
+            self.reason = Some(format!(
+                "{reason}. The operator passed every check; the run fails only because --strict \
+                 rejects a scenario that leaves something untested"
+            ));
         }
         self
     }

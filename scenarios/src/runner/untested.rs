@@ -17,6 +17,9 @@ impl ScenarioRun<'_> {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
                 stopped.category = self.failure_category(expectation, stopped.verdict);
             }
+            for fault in self.faults.pending_faults() {
+                self.add_timeline_note(format!("the fault `{fault}` had not triggered yet"));
+            }
             return Err(stopped);
         }
         if *expectation != Expectation::NoViolation {
