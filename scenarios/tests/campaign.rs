@@ -66,7 +66,9 @@ fn a_campaign_that_was_stopped_has_not_passed() {
     send_signal(&campaign, "INT");
     let output = campaign.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(128 + 2));
-    assert!(String::from_utf8_lossy(&output.stdout).contains("STOPPED  0 of 0 runs failed"));
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("STOPPED  no generated scenario finished")
+    );
 }
 
 #[test]
@@ -214,7 +216,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     assert_eq!(report["causes"][0]["seeds"], json!([1, 2]));
     let failed = report["failed"].as_array().expect("a list");
     assert_eq!(failed.iter().filter(|found| found["tried"] != 0).count(), 1);
-    let begun = |coverage: &Value| coverage["begin the cluster"].as_u64().expect("reached");
+    let begun = |coverage: &Value| coverage["bootstrap the cluster"].as_u64().expect("reached");
     let of_shard = |shard| {
         let result =
             parse_json(&read_file(root, &format!("shards/{shard}/result-{shard}-of-2.json")));
@@ -227,7 +229,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     }
     let example = report["causes"][0]["example"]["scenario"].as_str().expect("a file");
     let page = read_file(root, &example.replace(".scenario", ".html"));
-    assert!(page.contains("during: begin the cluster"), "{page}");
+    assert!(page.contains("during: bootstrap the cluster"), "{page}");
 
     write_file(
         root,

@@ -195,7 +195,7 @@ impl FaultVictim {
     pub fn with_current_pods(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
         let peer = match &self.peer {
-            Some(peer) => Some(Box::new(peer.current_pod(observed)?)),
+            Some(peer) => Some(Box::new(peer.with_current_pods(observed)?)),
             None => None,
         };
         Some(Self { peer, ..victim_from_pod(pod) })

@@ -101,8 +101,10 @@ pub enum FetchError {
     #[error("failed to prepare backup {0}")]
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
-    #[error("etcd did not start on the copy of data directory {0}: check `kubectl logs POD -c \
-         etcd`")]
+    #[error(
+        "etcd did not start on the copy of data directory {0}: check `kubectl logs POD -c \
+         etcd`"
+    )]
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
     #[error(

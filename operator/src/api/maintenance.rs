@@ -40,8 +40,10 @@ pub struct MaintenanceWindow {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidWindow {
-    #[error("schedule is {0:?}: use a five-field cron expression, such as `0 2 * * 6` (Saturdays \
-         at 02:00)")]
+    #[error(
+        "schedule is {0:?}: use a five-field cron expression, such as `0 2 * * 6` (Saturdays \
+         at 02:00)"
+    )]
     Schedule(String),
     /// `duration` is not a positive duration.
     #[error("duration is {0:?}: use a duration such as 4h or 90m")]

@@ -116,11 +116,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
     ("restart outdated members", rollout::restart_next_outdated_member, None),
     ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
     ("reclaim database space", defragment::reclaim_space, None),
-    (
-        "wait for peer URL updates",
-        |cluster, _| peer_urls::wait_for_url_updates(cluster),
-        None,
-    ),
+    ("wait for peer URL updates", |cluster, _| peer_urls::wait_for_url_updates(cluster), None),
 ];
 
 /// Every name that [`Plan::rule`](super::Plan::rule) can have.

@@ -215,12 +215,16 @@ impl Waiting {
                     "no majority of members is responding: {why}{}. The operator makes no changes \
                      until quorum returns{}",
                     parenthesized_suffix(trouble),
-                    advice.as_ref().map_or_else(String::new, |advice| format!(". What to do: {advice}"))
+                    advice
+                        .as_ref()
+                        .map_or_else(String::new, |advice| format!(". What to do: {advice}"))
                 ),
             ),
-            Self::QuorumLost { loss, advice } => {
-                ("QuorumLost", Fault, message!("quorum is permanently lost: {loss}. What to do: {advice}"))
-            }
+            Self::QuorumLost { loss, advice } => (
+                "QuorumLost",
+                Fault,
+                message!("quorum is permanently lost: {loss}. What to do: {advice}"),
+            ),
             Self::Recovering { member, trouble } => (
                 "Recovering",
                 Fault,

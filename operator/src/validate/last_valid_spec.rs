@@ -84,8 +84,10 @@ pub(crate) fn resolve_valid_spec<'a>(
             };
             Ok(LastValidSpec {
                 cluster: Cow::Owned(earlier),
-                why: Some(format!("{invalid} (the cluster keeps its last valid spec until you fix \
-                     this){but}")),
+                why: Some(format!(
+                    "{invalid} (the cluster keeps its last valid spec until you fix \
+                     this){but}"
+                )),
                 note: text.cloned(),
             })
         }

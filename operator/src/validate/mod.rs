@@ -147,8 +147,10 @@ fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired,
         None => None,
         Some((tls, None)) => tls,
         Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
-            refused.get_or_insert(format!("{invalid}; the operator leaves that name out of the \
-                 certificates"));
+            refused.get_or_insert(format!(
+                "{invalid}; the operator leaves that name out of the \
+                 certificates"
+            ));
             tls
         }
         Some((_, Some(invalid))) => return Err(invalid),

@@ -34,9 +34,9 @@ fn what_is_lost_what_survives_and_what_helps_is_told() {
         told.to_string(),
         "quorum is permanently lost: demo-1 is lost (the volume with its data is gone); \
          demo-2 is lost (the volume with its data is gone); \
-         demo-0 has its data (raft term 3, index 42); \
-         if they cannot be brought back, recover from demo-0 alone, losing writes that only the others \
-         had: `kubectl annotate etcdcluster demo -n default --overwrite \
+         demo-0 has its data (raft term 3, index 42). What to do: \
+         if the other members cannot be brought back, recover from demo-0 alone. Writes that only \
+         the others had will be lost. To recover, run `kubectl annotate etcdcluster demo -n default --overwrite \
          etcd.etcd.io/recover-quorum=c/1`"
     );
 }

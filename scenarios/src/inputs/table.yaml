@@ -269,10 +269,10 @@ actions:
 # Scenario prefixes that reach the planner rules and actions that random operations hit less than once in 500 seeds. One seed
 # in ten starts with a prefix. A test runs each and checks that it reaches its targets.
 prefixes:
-  - reaches: end a wait of new members for each other
+  - reaches: break a startup deadlock of new members
     spec: {size: 5, version: "3.5.21"}
     lines: [wait 2600ms, pause member 3 for 6s, pause member 4 for 6s, wait 15s]
-  - reaches: restart pods that are in the way of a member's
+  - reaches: restart pods that block another member's pod
     spec: {size: 5, version: "3.5.26", image: null, maintenance: null}
     lines:
       - wait 10s
@@ -296,7 +296,7 @@ prefixes:
       - wait 2s
       - "patch the spec with {image: null}"
       - wait 5s
-  - reaches: clear alarms of corrupt data
+  - reaches: disarm CORRUPT alarms
     spec: {size: 3, options: {flags: {corrupt-check-time: 30s}}}
     lines: [wait 10s, flip a bit in the database of a follower, wait 30s]
 

@@ -25,9 +25,7 @@ use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_wa
 enum RestoreRequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
     AlreadyRunning,
-    #[error(
-        "no restore was requested: the etcd cluster ID has changed; run `kubectl etcd status`"
-    )]
+    #[error("no restore was requested: the etcd cluster ID has changed; run `kubectl etcd status`")]
     ClusterReplaced,
     #[error("the EtcdCluster was deleted")]
     Deleted,

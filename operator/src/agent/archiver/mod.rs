@@ -178,8 +178,10 @@ impl LogArchiver<'_> {
             // The next backup is likely to be outrun in the same way.
             self.start_log_awaiting_backup(&member, history).await?;
         }
-        let why = format!("the change log ends at revision {last} and cannot continue, because \
-             {obstacle}");
+        let why = format!(
+            "the change log ends at revision {last} and cannot continue, because \
+             {obstacle}"
+        );
         Err(ArchiverError::NoBackup(why).into())
     }
 
@@ -222,8 +224,10 @@ impl LogArchiver<'_> {
         let is_near = |last| revision - last <= MAX_CATCH_UP_REVISIONS && !self.is_log_stuck;
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
-            return needed(format!("the store has no full backup since the cluster was last \
-                 created, restored or recovered (history ID {history})"));
+            return needed(format!(
+                "the store has no full backup since the cluster was last \
+                 created, restored or recovered (history ID {history})"
+            ));
         };
         let (last, origin) = (position.last, position.origin);
         if revision - last > MAX_CATCH_UP_REVISIONS {

@@ -66,7 +66,11 @@ impl fmt::Display for SeedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create { cluster, .. } => {
-                write!(f, "create the PVCs of {} initial members, and seed pods to initialize them", cluster.members)
+                write!(
+                    f,
+                    "create the PVCs of {} initial members, and seed pods to initialize them",
+                    cluster.members
+                )
             }
             Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),

@@ -280,7 +280,10 @@ fn advice_with_survivor(
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
-    let start = format!("{}if the other members cannot be brought back", recovery_warnings(desired, observed));
+    let start = format!(
+        "{}if the other members cannot be brought back",
+        recovery_warnings(desired, observed)
+    );
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
         (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
     {

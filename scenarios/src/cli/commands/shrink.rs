@@ -31,7 +31,10 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let planted = resolve_planted_bug(options.planted, &entry)?;
     let failed = run_with_planted_bug(&entry.scenario, seed, planted);
     if failed.passed() {
-        return Err(bad_input(format!("nothing to shrink: {} passes with seed {seed}", entry.name)));
+        return Err(bad_input(format!(
+            "nothing to shrink: {} passes with seed {seed}",
+            entry.name
+        )));
     }
     eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
     eprintln!("shrinking for at most {}", options.lasting);

@@ -6,7 +6,7 @@ use chaos::{Observation, json_path, observation::ObservedCluster};
 use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::{Value, json};
 
-use self::PollResult::{DeadEnd, Done, Waiting};
+use self::ExpectationProgress::{DeadEnd, Done, Waiting};
 use super::{
     RunFailure, ScenarioRun, StepResult,
     state::{degraded_reason, parse_major_minor},
