@@ -14,7 +14,7 @@ static LOGGED_MUTANTS: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Returns `forced` if mutant `id` is active, and the guard's `original` value otherwise.
 pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
-    if forced != original && *IS_LOGGING {
+    if forced != original && *LOGS_REACHED_MUTANTS {
         log_reached_mutant(id);
     }
     if *ACTIVE_MUTANT == Some(id) { forced } else { original }
