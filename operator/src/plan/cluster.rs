@@ -113,11 +113,10 @@ impl<'a> Cluster<'a> {
     pub(super) fn member_name(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         let other = self.others.iter().find(|it| it.id == id);
+        let identity = &self.desired.identity;
         match (found, other) {
-            (Some((ordinal, _)), _) => self.desired.identity.member_name(*ordinal),
-            (None, Some(other)) => {
-                self.desired.identity.external_member_name(other.id, &other.name)
-            }
+            (Some((ordinal, _)), _) => identity.member_name(*ordinal),
+            (None, Some(other)) => identity.external_member_name(other.id, &other.name),
             (None, None) => format!("{id:x}"),
         }
     }
@@ -127,8 +126,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn has_lost_readiness(&self, ordinal: u32) -> bool {
-        let pod = self.observed.pods.get(&ordinal);
-        pod.is_some_and(|pod| pod.withdrawn.is_some())
+        self.observed.pods.get(&ordinal).is_some_and(|pod| pod.withdrawn.is_some())
     }
 
     pub(super) fn unhealthy_reason(&self, id: u64) -> String {

@@ -133,11 +133,8 @@ impl Gate {
 
     fn check_quorum(healthy: usize, voters: usize) -> Result<(), QuorumError> {
         let needed = quorum_size(voters);
-        if voters > 0 && healthy >= needed {
-            Ok(())
-        } else {
-            Err(QuorumError { healthy, voters, needed })
-        }
+        let has_quorum = voters > 0 && healthy >= needed;
+        if has_quorum { Ok(()) } else { Err(QuorumError { healthy, voters, needed }) }
     }
 }
 
@@ -155,13 +152,10 @@ fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool 
 fn serving_members(observed: &Observed) -> BTreeSet<u64> {
     let mut reports = observed.all_reports();
     let alarmed = reports.any(|report| report.errors.iter().any(|it| it.contains("CORRUPT")));
-    observed
-        .pods
-        .iter()
-        .filter(|(_, pod)| !pod.terminating && (alarmed || pod.withdrawn.is_none()))
-        .filter_map(|(ordinal, _)| Some(observed.report_by_ordinal(*ordinal)?.member_id))
-        .chain(observed.others.reports().map(|report| report.member_id))
-        .collect()
+    let pods = observed.pods.iter();
+    let serving = pods.filter(|(_, pod)| !pod.terminating && (alarmed || pod.withdrawn.is_none()));
+    let ours = serving.filter_map(|(ordinal, _)| observed.report_by_ordinal(*ordinal));
+    ours.chain(observed.others.reports()).map(|report| report.member_id).collect()
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ pub(crate) use membership::{
     deleted_claim::member_on_deleted_claim, evacuate::deleted_pvc_wait_reason,
     grow::LEARNER_TIMEOUT,
 };
+use membership::{evacuate, external_members, external_removal};
 use outcome::RuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
@@ -63,7 +64,7 @@ pub use waiting::Waiting;
 pub use crate::compat::plan::*;
 pub use crate::{cluster::quorum::quorum_size, resources::seed_pod::InitialCluster};
 use crate::{
-    etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
+    etcd::{LOGIN_REQUIRED_MESSAGE, Member},
     observe::{Membership, Observed},
     resources::member_config,
     validate::Desired,
@@ -154,7 +155,7 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         Some(plan) => {
             with_pod_repairs(plan, desired, observed, now).with_rule(names::RESTORE_IN_PLACE)
         }
-        None => match membership::evacuate::desired_before_scale_to_zero(desired, observed) {
+        None => match evacuate::desired_before_scale_to_zero(desired, observed) {
             Some(first) => plan_by_membership(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
@@ -207,8 +208,8 @@ fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, w
     let mut plan = plan_unknown_membership(desired, observed, now, why);
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
-    let guarded = planned
-        .map(|action| membership::evacuate::block_data_losing_restart(desired, observed, action));
+    let guarded =
+        planned.map(|action| evacuate::block_data_losing_restart(desired, observed, action));
     if let Some(ordinal) = ordinal.filter(|_| matches!(guarded, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
@@ -233,41 +234,30 @@ fn plan_unknown_membership(
         let plan = recovery::recover::plan(desired, observed, now, why);
         return bootstrap::report_as_first_start(plan, desired, observed).with_rule(names::RECOVER);
     }
-    if desired.size > 0
-        && let Some(plan) = bootstrap::adopt_volumes::plan(desired, observed)
-    {
-        return plan.with_rule(names::BEGIN);
-    }
-    if desired.size > 0
-        && let Some(plan) = bootstrap::join::plan(desired, observed)
-    {
-        return plan.with_rule(names::BEGIN);
-    }
-    if desired.size > 0
-        && (observed.restore.is_some() || bootstrap::restored_backup_name(observed).is_some())
-    {
-        return restore::plan(desired, observed, now).with_rule(names::BEGIN);
+    if desired.size > 0 {
+        let adoption = bootstrap::adopt_volumes::plan(desired, observed);
+        if let Some(plan) = adoption.or_else(|| bootstrap::join::plan(desired, observed)) {
+            return plan.with_rule(names::BEGIN);
+        }
+        if observed.restore.is_some() || bootstrap::restored_backup_name(observed).is_some() {
+            return restore::plan(desired, observed, now).with_rule(names::BEGIN);
+        }
     }
     if desired.size > 0 || (!is_bootstrapped && observed.stateful_set.is_none()) {
         return bootstrap::plan(desired, observed, now).with_rule(names::BEGIN);
     }
     let files = observed.config.as_ref().map_or(0, BTreeMap::len);
+    let protected_voters = u32::try_from(files).unwrap_or(u32::MAX);
     let live = observed.stateful_set_replicas();
     if live > 0 && observed.has_external_voters(&desired.identity) {
         // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
         // one.
         let (trouble, why) = (first_pod_problem(desired, observed), why.to_owned());
-        return Plan {
-            protected_voters: u32::try_from(files).unwrap_or(u32::MAX),
-            ..Plan::wait(Waiting::MembershipUnknown { why, trouble, advice: None })
-        };
+        let waiting = Waiting::MembershipUnknown { why, trouble, advice: None };
+        return Plan { protected_voters, ..Plan::wait(waiting) };
     }
-    Plan {
-        replicas: Some(0),
-        protected_voters: u32::try_from(files).unwrap_or(u32::MAX),
-        waiting: (live > 0 || !observed.pods.is_empty()).then_some(Waiting::Stopping),
-        ..Plan::default()
-    }
+    let waiting = (live > 0 || !observed.pods.is_empty()).then_some(Waiting::Stopping);
+    Plan { replicas: Some(0), protected_voters, waiting, ..Plan::default() }
 }
 
 fn plan_known_membership(
@@ -282,7 +272,7 @@ fn plan_known_membership(
     if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
-    if membership::external_members::have_externals_rebootstrapped(observed, members) {
+    if external_members::have_externals_rebootstrapped(observed, members) {
         let why = "the external members do not list this cluster's members and have less data: they \
              were probably bootstrapped again without their volumes; stop them, or point clients \
              at this cluster";
@@ -307,20 +297,15 @@ fn plan_known_membership(
             config: Some(files()),
             replicas: Some(0),
             protected_voters: cluster.voter_count(),
-            waiting: Some(Waiting::Stopping),
-            ..Plan::default()
+            ..Plan::wait(Waiting::Stopping)
         };
     }
+    // The external members may keep quorum without ours.
+    let is_spare = observed.status.guest && external_members::do_externals_have_quorum(&cluster);
     let mut plan = Plan {
         config: Some(files()),
         replicas: Some(cluster.required_replicas()),
-        protected_voters: match observed.status.guest
-            && membership::external_members::do_externals_have_quorum(&cluster)
-        {
-            // The external members keep quorum without ours.
-            true => 1,
-            false => cluster.voter_count().max(desired.size),
-        },
+        protected_voters: if is_spare { 1 } else { cluster.voter_count().max(desired.size) },
         ..Plan::default()
     };
     let (step, rule) = rules::next_step(&cluster, now);
@@ -328,14 +313,12 @@ fn plan_known_membership(
     match step {
         RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },
         RuleOutcome::Wait(waiting) => {
-            plan.approvals.extend(membership::external_removal::suggested_removal_approval(
-                &cluster, &waiting,
-            ));
+            plan.approvals.extend(external_removal::suggested_removal_approval(&cluster, &waiting));
             plan.waiting = Some(waiting);
         }
         RuleOutcome::Settled => {}
     }
-    plan.waiting = membership::evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
+    plan.waiting = evacuate::manual_repair_advice(desired, observed).or(plan.waiting);
     plan.with_action_and_rule(rules::grow_volumes(desired, observed))
 }
 
@@ -343,10 +326,8 @@ fn plan_known_membership(
 /// their pods.
 fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
     let pod_of = |id| {
-        let runs = |answer: &Result<MemberStatusResponse, _>| {
-            answer.as_ref().is_ok_and(|it| it.member_id == id)
-        };
-        let found = observed.reports.iter().find(|(_, answer)| runs(answer));
+        let mut reports = observed.reports.iter();
+        let found = reports.find(|(_, answer)| answer.as_ref().is_ok_and(|it| it.member_id == id));
         found.map(|(ordinal, _)| *ordinal)
     };
     let ours = members.iter().filter_map(|member| {
@@ -358,8 +339,7 @@ fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[
     Plan {
         replicas: (desired.size > 0).then_some(pods),
         protected_voters: u32::try_from(members.len()).unwrap_or(u32::MAX),
-        waiting: Some(Waiting::ForeignMember { peer_urls: foreign_peer_urls(desired, members) }),
-        ..Plan::default()
+        ..Plan::wait(Waiting::ForeignMember { peer_urls: foreign_peer_urls(desired, members) })
     }
 }
 
@@ -371,8 +351,8 @@ fn foreign_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
 fn first_pod_problem(desired: &Desired, observed: &Observed) -> Option<String> {
     observed.pods.iter().find_map(|(ordinal, pod)| {
         pod.trouble.as_ref()?;
-        let (member, why) =
-            (desired.identity.member_name(*ordinal), observed.unresponsive_reason(*ordinal));
+        let member = desired.identity.member_name(*ordinal);
+        let why = observed.unresponsive_reason(*ordinal);
         Some(format!("{member}: {why}"))
     })
 }
@@ -394,9 +374,7 @@ impl Plan {
     }
 
     fn with_action_and_rule(self, decided: Option<(Action, &'static str)>) -> Self {
-        match decided {
-            Some((action, rule)) => Self { action: Some(action), rule: Some(rule), ..self },
-            None => self,
-        }
+        let Some((action, rule)) = decided else { return self };
+        Self { action: Some(action), rule: Some(rule), ..self }
     }
 }

@@ -43,32 +43,22 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
     ),
     (
         "restart members that trust only lost CAs",
-        |cluster, _| {
-            action_to_rule_outcome(lost_ca::restart_member_with_lost_ca(
-                cluster.desired,
-                cluster.observed,
-            ))
+        |&Cluster { desired, observed, .. }, _| {
+            action_to_rule_outcome(lost_ca::restart_member_with_lost_ca(desired, observed))
         },
         Some(|desired, observed, _| lost_ca::restart_member_with_lost_ca(desired, observed)),
     ),
     (
         "skip the restart back-off of containers",
-        |cluster, now| {
-            action_to_rule_outcome(crash_backoff::skip_backoff(
-                cluster.desired,
-                cluster.observed,
-                now,
-            ))
+        |&Cluster { desired, observed, .. }, now| {
+            action_to_rule_outcome(crash_backoff::skip_backoff(desired, observed, now))
         },
         Some(crash_backoff::skip_backoff),
     ),
     (
         "start members that are no longer fenced",
-        |cluster, _| {
-            action_to_rule_outcome(fence::restart_unfenced_member(
-                cluster.desired,
-                cluster.observed,
-            ))
+        |&Cluster { desired, observed, .. }, _| {
+            action_to_rule_outcome(fence::restart_unfenced_member(desired, observed))
         },
         Some(|desired, observed, _| fence::restart_unfenced_member(desired, observed)),
     ),
@@ -175,9 +165,7 @@ pub(super) fn repair_without_quorum(
     let mut rules = RULES.into_iter().filter_map(|(name, _, unknown)| Some((name, unknown?)));
     let found = rules.find_map(|(name, rule)| {
         let action = rule(desired, observed, now)?;
-        evacuate::block_data_losing_restart(desired, observed, action)
-            .ok()
-            .map(|action| (action, name))
+        Some((evacuate::block_data_losing_restart(desired, observed, action).ok()?, name))
     });
     found.or_else(|| grow_volumes(desired, observed))
 }
@@ -195,24 +183,16 @@ fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     let why = desired.refused.clone();
     let version = version.or(why.map(|why| Waiting::SpecRefused { why }));
     let unowned = || observed.strangers.first().cloned().map(Waiting::NotOurs);
-    let waiting = version
-        .or_else(|| volumes::reject_unsupported_storage_edit(desired, observed))
-        .or_else(unowned);
-    waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
+    let waiting = version.or_else(|| volumes::reject_unsupported_storage_edit(desired, observed));
+    waiting.or_else(unowned).map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
 fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
-    let unhealthy = cluster.gate.unhealthy_voters().next();
-    if let Some(waiting) = unhealthy.and_then(|_| fence::wait_while_fenced(cluster)) {
+    let Some(id) = cluster.gate.unhealthy_voters().next() else { return RuleOutcome::Settled };
+    if let Some(waiting) = fence::wait_while_fenced(cluster) {
         return RuleOutcome::Wait(waiting);
     }
-    match unhealthy {
-        Some(id) => {
-            let why =
-                [Some(cluster.unhealthy_reason(id)), external_removal::removal_advice(cluster, id)];
-            let why = why.into_iter().flatten().collect::<Vec<_>>().join("; ");
-            RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
-        }
-        None => RuleOutcome::Settled,
-    }
+    let why = [Some(cluster.unhealthy_reason(id)), external_removal::removal_advice(cluster, id)];
+    let why = why.into_iter().flatten().collect::<Vec<_>>().join("; ");
+    RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

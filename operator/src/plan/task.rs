@@ -97,12 +97,10 @@ impl fmt::Display for Task {
             Self::StopRestore { pod, .. } => {
                 write!(f, "delete pod {pod}: the restore is no longer requested")
             }
-            Self::BeginDrill { cluster, backup, .. } => {
-                write!(
-                    f,
-                    "create EtcdCluster {cluster}, to prove that EtcdBackup {backup} can be restored"
-                )
-            }
+            Self::BeginDrill { cluster, backup, .. } => write!(
+                f,
+                "create EtcdCluster {cluster}, to prove that EtcdBackup {backup} can be restored"
+            ),
             Self::RefreshConfig { pod, .. } => {
                 write!(f, "annotate pod {pod}: its configuration file has changed")
             }

@@ -155,10 +155,8 @@ impl Waiting {
     /// Whether this wait is reported as a fault rather than as a normal step.
     #[must_use]
     pub fn is_fault(&self) -> bool {
-        matches!(
-            self.describe(|_| ()).1,
-            WaitCategory::Unhealthy | WaitCategory::Fault | WaitCategory::Refused
-        )
+        use WaitCategory::{Fault, Refused, Unhealthy};
+        matches!(self.describe(|_| ()).1, Unhealthy | Fault | Refused)
     }
 
     /// Whether the spec cannot be applied, so that the cluster stays unchanged until the user acts.
@@ -196,7 +194,7 @@ impl Waiting {
                 Start,
                 message!(
                     "{}{answering} of {wanted} initial members are responding",
-                    trouble.as_ref().map_or_else(String::new, |trouble| format!("{trouble}; "))
+                    format_if_present(trouble, |trouble| format!("{trouble}; "))
                 ),
             ),
             Self::Restoring { trouble, fault } => {
@@ -215,9 +213,7 @@ impl Waiting {
                     "no majority of members is responding: {why}{}. The operator makes no changes \
                      until quorum returns{}",
                     parenthesized_suffix(trouble),
-                    advice
-                        .as_ref()
-                        .map_or_else(String::new, |advice| format!(". What to do: {advice}"))
+                    format_if_present(advice, |advice| format!(". What to do: {advice}"))
                 ),
             ),
             Self::QuorumLost { loss, advice } => (
@@ -278,11 +274,9 @@ impl Waiting {
                         Some(opens) => format!("the maintenance window that opens at {opens}"),
                         None => "your approval, since no maintenance window will open".to_owned(),
                     },
-                    match unread {
-                        Some(word) =>
-                            format!(" (the current approval {word:?} is not a valid timestamp)"),
-                        None => String::new(),
-                    }
+                    format_if_present(unread, |word| format!(
+                        " (the current approval {word:?} is not a valid timestamp)"
+                    ))
                 ),
             ),
             Self::Rollout { change, done, total, next, why, .. } => {
@@ -316,11 +310,8 @@ impl Waiting {
                 ),
             ),
             Self::Fenced { member, is_resized } => {
-                let size = if *is_resized {
-                    ", and the cluster is not scaled in the meantime"
-                } else {
-                    ""
-                };
+                let size = is_resized.then_some(", and the cluster is not scaled in the meantime");
+                let size = size.unwrap_or_default();
                 let message = message!(
                     "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}; remove \
                      its name from the annotation to start the member again"
@@ -462,7 +453,11 @@ impl fmt::Display for Waiting {
 }
 
 fn parenthesized_suffix(trouble: &Option<String>) -> String {
-    trouble.as_ref().map_or_else(String::new, |trouble| format!(" ({trouble})"))
+    format_if_present(trouble, |trouble| format!(" ({trouble})"))
+}
+
+fn format_if_present(text: &Option<String>, format: fn(&str) -> String) -> String {
+    text.as_deref().map_or_else(String::new, format)
 }
 
 pub(super) fn describe_rollout(change: Option<&(String, String)>) -> String {
@@ -504,9 +499,6 @@ fn earlier_volumes_message(
 
 /// Rounds down to one significant digit, so that a changing number does not cause a status write on every reconcile.
 fn round_to_leading_digit(number: u64) -> u64 {
-    let mut unit: u64 = 1;
-    while number / unit >= 10 {
-        unit *= 10;
-    }
+    let unit = 10_u64.pow(number.checked_ilog10().unwrap_or(0));
     number / unit * unit
 }

@@ -65,13 +65,11 @@ pub enum SeedDeletion {
 impl fmt::Display for SeedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Create { cluster, .. } => {
-                write!(
-                    f,
-                    "create the PVCs of {} initial members, and seed pods to initialize them",
-                    cluster.members
-                )
-            }
+            Self::Create { cluster, .. } => write!(
+                f,
+                "create the PVCs of {} initial members, and seed pods to initialize them",
+                cluster.members
+            ),
             Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
             Self::Record { .. } => f.write_str("record the cluster ID and the initial members"),
@@ -98,12 +96,10 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
 
 pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedStep> {
     let seeds = observed.seeds.iter();
-    match observed.status.cluster_id {
-        Some(_) => delete_seed_pods(seeds, SeedDeletion::ForMembers),
-        None => {
-            delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful)
-        }
+    if observed.status.cluster_id.is_some() {
+        return delete_seed_pods(seeds, SeedDeletion::ForMembers);
     }
+    delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful)
 }
 
 fn delete_seed_pods<'a>(
@@ -137,10 +133,8 @@ impl SeedPlanner<'_> {
     }
 
     fn record_cluster_if_seeded(&self) -> Option<SeedStep> {
-        let seeded = self
-            .seeded_pods()
-            .filter_map(|(it, _)| Some((it, self.undeleted_pvc(it)?.uid.clone())));
-        let volumes: BTreeMap<u32, String> = seeded.collect();
+        let volume = |ordinal| Some((ordinal, self.undeleted_pvc(ordinal)?.uid.clone()));
+        let volumes: BTreeMap<_, _> = self.seeded_pods().filter_map(|(it, _)| volume(it)).collect();
         let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
@@ -191,9 +185,8 @@ impl SeedPlanner<'_> {
     }
 
     fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
-        let inputs = self
-            .undeleted_pvc(ordinal)
-            .map(|it| self.cluster.seed_inputs_key(self.desired, &it.uid));
+        let claim = self.undeleted_pvc(ordinal);
+        let inputs = claim.map(|it| self.cluster.seed_inputs_key(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 

@@ -40,20 +40,16 @@ pub enum DataLoss {
 
 impl fmt::Display for DataLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::VolumeReplaced => f.write_str("the volume with its data is gone"),
-            Self::VolumeGoing => f.write_str("its volume is being deleted"),
-            Self::VolumeUnreachable => {
-                f.write_str("its volume is bound to a node that no longer exists")
-            }
-            Self::Said(cause) => cause.fmt(f),
-            Self::Corrupt => f.write_str("its data differs from that of the other members"),
-            Self::NewerFormat => {
-                f.write_str("its data is from a newer etcd version than the cluster runs")
-            }
+        f.write_str(match self {
+            Self::VolumeReplaced => "the volume with its data is gone",
+            Self::VolumeGoing => "its volume is being deleted",
+            Self::VolumeUnreachable => "its volume is bound to a node that no longer exists",
+            Self::Said(cause) => return cause.fmt(f),
+            Self::Corrupt => "its data differs from that of the other members",
+            Self::NewerFormat => "its data is from a newer etcd version than the cluster runs",
             #[expect(deprecated)]
-            Self::BegunAgain => f.write_str("it has bootstrapped an empty cluster of its own"),
-        }
+            Self::BegunAgain => "it has bootstrapped an empty cluster of its own",
+        })
     }
 }
 
@@ -125,9 +121,8 @@ fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
 
 /// Whether etcd is running from this member's current PVC. If so, the PVC has data: etcd exits on an empty volume.
 pub(in crate::plan) fn is_running_from_current_pvc(observed: &Observed, ordinal: u32) -> bool {
-    let Some((pod, claim)) = observed.pods.get(&ordinal).zip(observed.claims.get(&ordinal)) else {
-        return false;
-    };
+    let Some(pod) = observed.pods.get(&ordinal) else { return false };
+    let Some(claim) = observed.claims.get(&ordinal) else { return false };
     // A pending pod can be older than its PVC.
     let since = pod.started.max(pod.created);
     let is_mounted = claim.created.zip(since).is_some_and(|(claim, since)| claim <= since);
@@ -145,8 +140,7 @@ pub(in crate::plan) fn last_exit_cause(pod: &PodView) -> Option<ExitCause> {
 }
 
 pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
-    let problem = pod.trouble.as_ref();
-    problem.is_some_and(|problem| problem.starts_with("CrashLoopBackOff"))
+    pod.trouble.as_ref().is_some_and(|problem| problem.starts_with("CrashLoopBackOff"))
 }
 
 /// Whether the pod's volume is pinned to a node that no longer exists.

@@ -47,10 +47,9 @@ pub(super) fn is_claim_deleted(
     let known = member.and_then(|member| member.volume.as_ref());
     let runs = observed.pods.get(&ordinal).is_some_and(PodView::is_running_and_not_deleted);
     let serves = runs && observed.report_by_ordinal(ordinal).is_some();
+    let is_mounted = || is_running_from_current_pvc(observed, ordinal);
     match (observed.claims.get(&ordinal), known) {
-        (Some(claim), _) if claim.terminating && is_running_from_current_pvc(observed, ordinal) => {
-            true
-        }
+        (Some(claim), _) if claim.terminating && is_mounted() => true,
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
         (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
         _ => serves,

@@ -27,10 +27,7 @@ pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> R
         return RuleOutcome::Settled;
     }
     let name = cluster.desired.identity.member_name(ordinal);
-    let mut voters = cluster.voters();
-    let is_safe = voters.any(|(ordinal, member)| {
-        serves_from_deleted_claim(cluster, ordinal, member) == Some(false)
-    });
+    let is_safe = cluster.voters().any(|voter| serves_from_intact_claim(cluster, voter));
     if cluster.voter_count() <= cluster.desired.size || !is_safe {
         // etcd rejects new members while a voter is unreachable.
         return match cluster.gate.unhealthy_voters().next() {
@@ -44,11 +41,9 @@ pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> R
     }
     let leads = cluster.observed.leader() == Some(member.id);
     let handover = leads.then(|| steps::transfer_leadership(cluster, ordinal, member.id));
-    RuleOutcome::Act(handover.flatten().unwrap_or(Action::RemoveMember {
-        ordinal,
-        id: member.id,
-        why: RemovalReason::DataLost(DataLoss::VolumeGoing),
-    }))
+    let why = RemovalReason::DataLost(DataLoss::VolumeGoing);
+    let removal = Action::RemoveMember { ordinal, id: member.id, why };
+    RuleOutcome::Act(handover.flatten().unwrap_or(removal))
 }
 
 pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
@@ -59,10 +54,7 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
 /// allowed for each such voter, and for each unresponsive voter, whose PVC may have been deleted too.
 pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
-    let stays = |(ordinal, member): &(u32, &Member)| {
-        serves_from_deleted_claim(cluster, *ordinal, member) == Some(false)
-    };
-    let may_go = cluster.voters().filter(|voter| !stays(voter)).count();
+    let may_go = cluster.voters().filter(|it| !serves_from_intact_claim(cluster, *it)).count();
     has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
@@ -88,22 +80,20 @@ pub(in crate::plan) fn desired_before_scale_to_zero(
         !member.learner
             && ordinal.is_some_and(|ordinal| !is_claim_deleted(observed, ordinal, record))
     });
-    Some(Desired {
-        size: u32::try_from(stays.count()).unwrap_or(u32::MAX).max(1),
-        ..desired.clone()
-    })
+    let size = u32::try_from(stays.count()).unwrap_or(u32::MAX).max(1);
+    Some(Desired { size, ..desired.clone() })
 }
 
 /// Returns the next voter to replace. Prefers a voter whose PVC is already gone, then the highest ordinal, which a
 /// later scale-down would remove anyway.
 fn next_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
-    let observed = cluster.observed;
-    cluster
-        .voters()
-        .filter(|(ordinal, member)| {
-            serves_from_deleted_claim(cluster, *ordinal, member) == Some(true)
-        })
-        .max_by_key(|(ordinal, member)| (has_lost_its_volume(observed, *ordinal, member), *ordinal))
+    let voters = cluster.voters();
+    let doomed = voters.filter(|it| serves_from_deleted_claim(cluster, it.0, it.1) == Some(true));
+    doomed.max_by_key(|&(it, member)| (has_lost_its_volume(cluster.observed, it, member), it))
+}
+
+fn serves_from_intact_claim(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member)) -> bool {
+    serves_from_deleted_claim(cluster, ordinal, member) == Some(false)
 }
 
 /// Whether a member serves from a deleted PVC. `None` if it does not respond.
@@ -129,17 +119,15 @@ pub(in crate::plan) fn block_data_losing_restart(
     action: Action,
 ) -> Result<Action, Waiting> {
     let Action::RestartPod { ordinal, uid, why } = &action else { return Ok(action) };
-    if *why == RestartReason::VolumeGone
-        || !would_pod_deletion_lose_data(desired, observed, *ordinal)
-    {
+    let is_volume_gone = *why == RestartReason::VolumeGone;
+    if is_volume_gone || !would_pod_deletion_lose_data(desired, observed, *ordinal) {
         return Ok(action);
     }
     let pod = observed.pods.get(ordinal);
     let idle = pod.filter(|pod| !pod.running && !pod.terminating);
     let image = idle.and_then(|pod| pod.image.as_ref());
-    if why.can_be_postponed()
-        && image.is_some_and(|image| image != observed.image_for_new_pods(desired))
-    {
+    let is_outdated = |image: &String| image != observed.image_for_new_pods(desired);
+    if why.can_be_postponed() && image.is_some_and(is_outdated) {
         return Ok(Action::UpdateImage { ordinal: *ordinal, uid: uid.clone() });
     }
     let member = desired.identity.member_name(*ordinal);

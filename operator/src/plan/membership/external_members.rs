@@ -53,10 +53,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     }
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
-        let why = format!(
-            "{}; the removal of {name} waits for this member to be healthy",
-            cluster.unhealthy_reason(voter.id)
-        );
+        let reason = cluster.unhealthy_reason(voter.id);
+        let why = format!("{}; the removal of {name} waits for this member to be healthy", reason);
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
@@ -104,9 +102,8 @@ pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<S
     let mut versions = reports.filter_map(|it| it.version.parse().ok());
     let differs =
         versions.any(|it| target.is_later_minor_than(it) || it.is_later_minor_than(target));
-    differs.then(|| {
-        format!("the external members ({}) have been removed", external_member_names(cluster))
-    })
+    let names = differs.then(|| external_member_names(cluster))?;
+    Some(format!("the external members ({}) have been removed", names))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.

@@ -16,10 +16,8 @@ fn approval_to_remove_ids(
 }
 
 fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> Approval {
-    approval_to_remove_ids(
-        &cluster.desired.identity,
-        members.iter().map(|it| format!("{:x}", it.id)),
-    )
+    let ids = members.iter().map(|it| format!("{:x}", it.id));
+    approval_to_remove_ids(&cluster.desired.identity, ids)
 }
 
 pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
@@ -57,9 +55,8 @@ pub(in crate::plan) fn voter_removal_approval(
     observed: &Observed,
 ) -> Option<(String, Approval)> {
     let voters = || observed.recorded_external_members(identity).filter(|it| !it.learner);
-    let names =
-        voters().filter(|it| !observed.others.is_removal_approved(it)).map(|it| it.name.as_str());
-    let names: Vec<&str> = names.collect();
+    let unapproved = voters().filter(|it| !observed.others.is_removal_approved(it));
+    let names: Vec<&str> = unapproved.map(|it| it.name.as_str()).collect();
     let approval = approval_to_remove_ids(identity, voters().map(|it| it.id.clone()));
     (!names.is_empty()).then(|| (names.join(", "), approval))
 }

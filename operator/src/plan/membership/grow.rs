@@ -131,23 +131,21 @@ fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Time
 }
 
 fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
-    let since = cluster.observed.member_status_by_id(id)?.learner_since.as_ref()?;
-    Some(since.0)
+    Some(cluster.observed.member_status_by_id(id)?.learner_since.as_ref()?.0)
 }
 
 /// Whether the learner wrongly took the ID of a removed member with the same peer URL. This happens if it reads its ID
 /// from a peer with a stale member list (`GetClusterFromRemotePeers` in etcd's `cluster_util.go`). The learner stores
 /// the wrong ID and then exits on every start.
 fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> bool {
-    let pod = cluster.observed.pods.get(&ordinal);
-    let pod = pod.filter(|pod| !pod.running);
+    let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.running);
     let exit = pod.and_then(|pod| pod.last_exit.as_ref());
     let was_removed = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
     // The previous member's pod exits with the same message, correctly.
     let created = pod.and_then(|pod| pod.created);
-    let is_its_own = learner_since(cluster, member.id)
-        .zip(created)
-        .is_some_and(|(since, created)| since.duration_since(created) < TIMESTAMP_RESOLUTION);
+    let times = learner_since(cluster, member.id).zip(created);
+    let is_its_own =
+        times.is_some_and(|(since, created)| since.duration_since(created) < TIMESTAMP_RESOLUTION);
     !member.has_started() && was_removed && is_its_own
 }
 
@@ -167,10 +165,8 @@ fn promote_unresponsive_learner(
     if is_alone && cluster.is_running(ordinal) && keeps_quorum {
         return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
-    RuleOutcome::Wait(Waiting::LearnerStarting {
-        member: cluster.desired.identity.member_name(ordinal),
-        trouble: cluster.pod_problem(ordinal),
-    })
+    let member = cluster.desired.identity.member_name(ordinal);
+    RuleOutcome::Wait(Waiting::LearnerStarting { member, trouble: cluster.pod_problem(ordinal) })
 }
 
 /// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. If both learners
@@ -179,9 +175,7 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     let learners: Vec<_> = cluster.learners().collect();
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     let fits = learners.len() < learner_limit(desired, cluster) && cluster.members.len() < size;
-    let first_joined = learners
-        .iter()
-        .all(|(ordinal, learner)| learner.has_started() || cluster.is_running(*ordinal));
+    let first_joined = learners.iter().all(|(at, it)| it.has_started() || cluster.is_running(*at));
     let first_is_young = learners.iter().all(|(ordinal, _)| {
         let created = cluster.observed.pods.get(ordinal).and_then(|pod| pod.created);
         created.is_none_or(|created| now.duration_since(created) <= SECOND_LEARNER_TIMEOUT)
@@ -224,11 +218,8 @@ pub(in crate::plan) fn add_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
         return RuleOutcome::Wait(waiting);
     }
     if !cluster.gate.has_quorum() {
-        return RuleOutcome::Wait(Waiting::MembershipUnknown {
-            why: "too few voters are healthy".to_owned(),
-            trouble: None,
-            advice: None,
-        });
+        let why = "too few voters are healthy".to_owned();
+        return RuleOutcome::Wait(Waiting::MembershipUnknown { why, trouble: None, advice: None });
     }
     steps::add_learner(cluster)
 }

@@ -40,9 +40,8 @@ pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
 /// Reports the rollout as unfinished while any peer URL still has to switch to or from TLS. The switch happens between
 /// two rounds of restarts, when every pod is up to date, so the rollout would otherwise look complete.
 pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
-    let Some((next, _)) =
-        members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty())
-    else {
+    let next = members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty());
+    let Some((next, _)) = next else {
         return RuleOutcome::Settled;
     };
     let total = cluster.members.len();
@@ -61,7 +60,6 @@ fn members_with_outdated_url<'a>(
 ) -> impl Iterator<Item = (u32, &'a Member)> {
     let secure = cluster.desired.tls.is_some();
     let members = cluster.members.iter().map(|(ordinal, it)| (*ordinal, *it));
-    members.filter(move |(_, member)| {
-        member.peer_urls.iter().any(|url| url.starts_with("https://") != secure)
-    })
+    let is_outdated = move |url: &String| url.starts_with("https://") != secure;
+    members.filter(move |(_, member)| member.peer_urls.iter().any(is_outdated))
 }

@@ -60,9 +60,8 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
     let members = cluster.members.values().chain(&cluster.others);
     let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
-    let gone = reports
-        .flat_map(MemberStatusResponse::corrupt_alarm_member_ids)
-        .find(|id| nobody_is || is_gone(*id));
+    let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
+    let gone = alarmed.find(|id| nobody_is || is_gone(*id));
     gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
@@ -82,10 +81,8 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
         let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
         let lacks_file = is_pod_stuck_starting(pod, now)
             && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
-        let unusable = holds_old_volume || lacks_file;
-        unusable.then(|| {
-            restart::restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
-        })?
+        let restart = restart::restart_pod_action(observed, *ordinal, RestartReason::EarlierMember);
+        restart.filter(|_| holds_old_volume || lacks_file)
     });
     unusable.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }
@@ -107,9 +104,8 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
-    observed.report_by_ordinal(ordinal).is_none()
-        && pod
-            .is_some_and(|pod| claim.is_none_or(|claim| was_recreated_after_scheduling(claim, pod)))
+    let has_no_volume = |pod| claim.is_none_or(|claim| was_recreated_after_scheduling(claim, pod));
+    observed.report_by_ordinal(ordinal).is_none() && pod.is_some_and(has_no_volume)
 }
 
 /// Whether the PVC was recreated after its pod was scheduled. With `WaitForFirstConsumer`, only the scheduler

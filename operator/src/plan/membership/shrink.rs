@@ -26,9 +26,8 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
     if cluster.voter_count() <= desired.size || evacuate::has_voter_on_deleted_pvc(cluster) {
         return RuleOutcome::Settled;
     }
-    if let Some(waiting) = fence::wait_while_fenced(cluster)
-        .or_else(|| external_members::wait_if_too_few_voters(cluster))
-    {
+    let fenced = fence::wait_while_fenced(cluster);
+    if let Some(waiting) = fenced.or_else(|| external_members::wait_if_too_few_voters(cluster)) {
         return RuleOutcome::Wait(waiting);
     }
     let (ordinal, victim) = match choose_member_to_remove(desired, cluster, now) {
@@ -139,16 +138,10 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
                 pod.is_none_or(|pod| pod.terminating)
             }
     });
-    match stale {
+    let Some((&ordinal, claim)) = stale else { return RuleOutcome::Settled };
+    if !cluster.others.is_empty() && claim.bound && claim.kept.is_none() {
         // Keep the volume: the external members that now hold the data may be shut down or reinitialized at any time.
-        Some((ordinal, claim))
-            if !cluster.others.is_empty() && claim.bound && claim.kept.is_none() =>
-        {
-            RuleOutcome::Act(recover::retain_volume(*ordinal, claim))
-        }
-        Some((ordinal, claim)) => {
-            RuleOutcome::Act(Action::DeleteClaim { ordinal: *ordinal, uid: claim.uid.clone() })
-        }
-        None => RuleOutcome::Settled,
+        return RuleOutcome::Act(recover::retain_volume(ordinal, claim));
     }
+    RuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })
 }

@@ -59,14 +59,10 @@ pub(in crate::plan) fn transfer_leadership_to_external(
 /// Returns the ordinal and ID of the healthy voter with the highest applied index. Ties go to the lowest ordinal, which
 /// a scale-down keeps.
 pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
-    cluster
-        .voters()
-        .filter(|(_, member)| member.id != leaving && cluster.gate.is_healthy(member.id))
-        .max_by_key(|(ordinal, member)| {
-            let applied = cluster.observed.report_by_id(member.id).map_or(0, |r| r.applied_index);
-            (applied, std::cmp::Reverse(*ordinal))
-        })
-        .map(|(ordinal, member)| (ordinal, member.id))
+    let voters = cluster.voters().map(|(ordinal, member)| (ordinal, member.id));
+    let candidates = voters.filter(|&(_, id)| id != leaving && cluster.gate.is_healthy(id));
+    let applied = |id| cluster.observed.report_by_id(id).map_or(0, |report| report.applied_index);
+    candidates.max_by_key(|&(ordinal, id)| (applied(id), std::cmp::Reverse(ordinal)))
 }
 
 /// Returns a reason to delay adding a member if an external voter is down: etcd would reject the addition, and only the

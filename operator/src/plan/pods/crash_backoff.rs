@@ -74,11 +74,10 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
 /// at least 10 s late, so a restart that takes much longer than the usual second also counts as back-off.
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
+    let is_overdue = |finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY;
     let waits = match &pod.trouble {
         Some(_) => data_loss::is_crash_looping(pod),
-        None => exit
-            .finished
-            .is_some_and(|finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY),
+        None => exit.finished.is_some_and(is_overdue),
     };
     let killed = SIGKILL_SIGTERM_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
     let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_CONTAINER_UPTIME);

@@ -24,9 +24,8 @@ const MIN_ISOLATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 /// Returns how long a member may be leaderless before it is restarted. An election takes one to two election timeouts,
 /// and as long again after a split vote.
 fn isolation_timeout(desired: &Desired) -> SignedDuration {
-    MIN_ISOLATION_TIMEOUT.max(SignedDuration::from_millis(
-        desired.options.effective_election_timeout_ms().saturating_mul(4),
-    ))
+    let millis = desired.options.effective_election_timeout_ms().saturating_mul(4);
+    MIN_ISOLATION_TIMEOUT.max(SignedDuration::from_millis(millis))
 }
 
 pub(in crate::plan) fn restart_isolated_voter(

@@ -23,10 +23,8 @@ pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) 
 /// Returns the members with a lost CA that cannot be restarted, because their PVCs would be deleted with their pods.
 fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
     let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
-    locked
-        .map(|(ordinal, _)| *ordinal)
-        .filter(|it| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it))
-        .collect()
+    let is_pinned = |it: &u32| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it);
+    locked.map(|(ordinal, _)| *ordinal).filter(is_pinned).collect()
 }
 
 pub(in crate::plan) fn restart_member_with_lost_ca(
@@ -55,9 +53,6 @@ pub(in crate::plan) fn restart_member_with_lost_ca(
         let mut others = observed.pods.iter().filter(|(other, _)| other != ordinal);
         trusts_only_lost_cas(observed, pod) && !pinned.contains(ordinal) && others.all(can_be_left)
     })?;
-    restart::restart_outdated_pod(desired, observed, *ordinal).map(|_| Action::RestartPod {
-        ordinal: *ordinal,
-        uid: pod.uid.clone(),
-        why: RestartReason::Locked,
-    })
+    restart::restart_outdated_pod(desired, observed, *ordinal)?;
+    Some(Action::RestartPod { ordinal: *ordinal, uid: pod.uid.clone(), why: RestartReason::Locked })
 }

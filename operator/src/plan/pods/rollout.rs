@@ -63,10 +63,8 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
                 && would_restart_change_pod(desired, observed, pod, now)
         })
     });
-    match found {
-        Some((ordinal, _)) => restart_with_effective_template(desired, observed, *ordinal, now),
-        None => RuleOutcome::Settled,
-    }
+    let Some((ordinal, _)) = found else { return RuleOutcome::Settled };
+    restart_with_effective_template(desired, observed, *ordinal, now)
 }
 
 /// Whether the member's PVC is terminating and holds none of the member's data. A rollout must skip such a member: the
@@ -100,13 +98,11 @@ fn restart_with_effective_template(
     let set = template::synced_stateful_set(observed);
     let is_kept =
         set.is_some() && effective_spec::keeps_current_pod_template(desired, observed, now);
-    match observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) {
-        Some(pod) => {
-            let (uid, why) = (pod.uid.clone(), RestartReason::Outdated);
-            RuleOutcome::Act(Action::RestartPod { ordinal, uid, why })
-        }
-        None => restart::restart_when_template_synced(desired, observed, ordinal),
-    }
+    let Some(pod) = observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) else {
+        return restart::restart_when_template_synced(desired, observed, ordinal);
+    };
+    let (uid, why) = (pod.uid.clone(), RestartReason::Outdated);
+    RuleOutcome::Act(Action::RestartPod { ordinal, uid, why })
 }
 
 /// Restarts an outdated, broken pod while the membership is unknown. Only considers pods that Kubernetes reports as not
@@ -203,8 +199,7 @@ fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
 }
 
 pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
-    let set = observed.stateful_set.as_ref();
-    set.is_some_and(|set| set.rendering > RENDERING_VERSION)
+    observed.stateful_set.as_ref().is_some_and(|set| set.rendering > RENDERING_VERSION)
 }
 
 /// Whether the member responds although the kubelet has not yet reported its pod as running.
@@ -227,9 +222,8 @@ fn is_member_rejoining(
 
 fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
-    !ready
-        && quorum_loss::unavailable_since(&observed.status)
-            .is_some_and(|since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT)
+    let is_long = |since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT;
+    !ready && quorum_loss::unavailable_since(&observed.status).is_some_and(is_long)
 }
 
 /// Returns why the rollout must wait if it is an unprepared minor downgrade, after which members would fail to start.
@@ -282,12 +276,10 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
         let applied = observed.report_by_id(member.id).map_or(0, |report| report.applied_index);
         let behind = leader.raft_index.saturating_sub(applied);
         if !ready {
-            Some(format!("{name} is ready"))
-        } else if behind > MAX_LAG_ENTRIES {
-            Some(format!("{name} has caught up (it is {behind} log entries behind)"))
-        } else {
-            None
+            return Some(format!("{name} is ready"));
         }
+        let is_lagging = behind > MAX_LAG_ENTRIES;
+        is_lagging.then(|| format!("{name} has caught up (it is {behind} log entries behind)"))
     })
 }
 

@@ -26,9 +26,8 @@ pub(in crate::plan) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> 
         (joins && is_new).then_some((*ordinal, pod.started))
     });
     let starting: Vec<(u32, Option<Timestamp>)> = starting.collect();
-    let are_overdue = starting.iter().all(|(_, since)| {
-        since.is_some_and(|since| now.duration_since(since) >= JOIN_DEADLOCK_TIMEOUT)
-    });
+    let is_overdue = |since| now.duration_since(since) >= JOIN_DEADLOCK_TIMEOUT;
+    let are_overdue = starting.iter().all(|(_, since)| since.is_some_and(is_overdue));
     let (last, _) = starting.last().filter(|_| starting.len() > 1 && are_overdue)?;
     restart::restart_pod_action(observed, *last, RestartReason::Standoff)
 }

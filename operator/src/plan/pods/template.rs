@@ -11,8 +11,7 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
 }
 
 pub(in crate::plan) fn differs_from_synced_template(observed: &Observed, pod: &PodView) -> bool {
-    let set = synced_stateful_set(observed);
-    set.is_some_and(|set| set.template != pod.template)
+    synced_stateful_set(observed).is_some_and(|set| set.template != pod.template)
 }
 
 /// The StatefulSet, if its controller has seen its current template.

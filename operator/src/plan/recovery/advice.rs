@@ -147,9 +147,8 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
     let stop =
         "stop the external members permanently; this status condition then shows the next command";
-    if let Some(Survivor { member, .. }) =
-        loss.survivors.first().filter(|it| it.index >= newest.raft_index)
-    {
+    let up_to_date = loss.survivors.first().filter(|it| it.index >= newest.raft_index);
+    if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
             "if the other voters cannot be brought back, recover from {member}, which has the \
              newest data. To begin, {stop}"
@@ -158,9 +157,9 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
-    let stored = backed_up_revision(observed);
     let stored =
-        stored.map(|it| format!(" (the backup store has revision {it})")).unwrap_or_default();
+        backed_up_revision(observed).map(|it| format!(" (the backup store has revision {it})"));
+    let stored = stored.unwrap_or_default();
     Some(format!(
         "an external member has the newest data, and the operator cannot restart it. If the other voters cannot be brought back, \
          run `etcdctl snapshot save --endpoints={url} etcd.db`, and create an EtcdCluster of another name from that file \
@@ -280,10 +279,8 @@ fn advice_with_survivor(
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
-    let start = format!(
-        "{}if the other members cannot be brought back",
-        recovery_warnings(desired, observed)
-    );
+    let warnings = recovery_warnings(desired, observed);
+    let start = format!("{}if the other members cannot be brought back", warnings);
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
         (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
     {
@@ -344,11 +341,8 @@ fn latest_backup_restore_request(observed: &Observed, now: Timestamp) -> Option<
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
     let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
-    Some(current_outage_restore_request(
-        if is_elsewhere { name } else { LATEST_RESTORE_TARGET },
-        observed,
-        now,
-    ))
+    let target = if is_elsewhere { name } else { LATEST_RESTORE_TARGET };
+    Some(current_outage_restore_request(target, observed, now))
 }
 
 /// Returns a `restore` annotation for `target` that is valid only during the current outage. If the user applies it

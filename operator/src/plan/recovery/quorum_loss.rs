@@ -108,10 +108,9 @@ impl QuorumLoss {
         now: Timestamp,
     ) {
         let name = member.name.clone();
-        let (Some(ordinal), Some(id)) =
-            (desired.identity.ordinal_of_name(&name), parse_member_id(&member.id))
-        else {
-            return match parse_member_id(&member.id).and_then(|id| observed.report_by_id(id)) {
+        let id = parse_member_id(&member.id);
+        let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), id) else {
+            return match id.and_then(|id| observed.report_by_id(id)) {
                 Some(_) => self.external += 1,
                 None => self.silent.push((name, "external".to_owned())),
             };
@@ -159,11 +158,8 @@ impl fmt::Display for QuorumLoss {
 
 /// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.
 pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<Timestamp> {
-    let mut conditions = status.conditions.iter();
-    conditions
-        .find(|it| {
-            let is_outage = ![REASON_STOPPED, REASON_RESUMING].contains(&it.reason.as_str());
-            it.type_ == AVAILABLE && it.status == "False" && is_outage
-        })
-        .map(|condition| condition.last_transition_time.0)
+    let is_outage = |reason: &str| ![REASON_STOPPED, REASON_RESUMING].contains(&reason);
+    let mut conditions = status.conditions.iter().filter(|it| it.type_ == AVAILABLE);
+    let outage = conditions.find(|it| it.status == "False" && is_outage(&it.reason))?;
+    Some(outage.last_transition_time.0)
 }

@@ -119,13 +119,12 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     let (ordinal, id) = force_new_cluster_member(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
-        return (desired.recovery_token == next_recovery_approval_value(&observed.status)).then(
-            || {
-                let member = desired.identity.member_name(ordinal);
-                let trouble = Some(observed.unresponsive_reason(ordinal));
-                Plan::wait(Waiting::Recovering { member, trouble })
-            },
-        );
+        let is_unspent = desired.recovery_token == next_recovery_approval_value(&observed.status);
+        return is_unspent.then(|| {
+            let member = desired.identity.member_name(ordinal);
+            let trouble = Some(observed.unresponsive_reason(ordinal));
+            Plan::wait(Waiting::Recovering { member, trouble })
+        });
     }
     let replicas = observed.stateful_set_replicas();
     let earlier = pre_recovery_pod_uid(observed);
@@ -148,18 +147,13 @@ fn plan_force_new_cluster(
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
     let file = member_config::force_new_cluster_file(desired, ordinal, id, recovery);
-    Plan {
-        config: Some(match earlier_pod {
-            Some(pod) => member_config::with_previous_pod_uid(file, pod),
-            None => file,
-        }),
-        protected_voters: 1,
-        waiting: Some(Waiting::Recovering {
-            member,
-            trouble: observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone()),
-        }),
-        ..Plan::default()
-    }
+    let config = match earlier_pod {
+        Some(pod) => member_config::with_previous_pod_uid(file, pod),
+        None => file,
+    };
+    let trouble = observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone());
+    let waiting = Waiting::Recovering { member, trouble };
+    Plan { config: Some(config), protected_voters: 1, ..Plan::wait(waiting) }
 }
 
 /// Returns the UID of the pod that the survivor had before the recovery, if its configuration file records it.
@@ -206,10 +200,8 @@ fn restart_pre_recovery_member(observed: &Observed, survivor: u32) -> Option<Act
 pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = recovery_survivor(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
-    (!counted).then(|| Waiting::Recovering {
-        member: cluster.desired.identity.member_name(ordinal),
-        trouble: None,
-    })
+    let member = cluster.desired.identity.member_name(ordinal);
+    (!counted).then_some(Waiting::Recovering { member, trouble: None })
 }
 
 /// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
@@ -229,11 +221,8 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
         let recovered = cluster.observed.status.recovered_at.as_ref();
         let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
             || recovered.is_some_and(|it| now.duration_since(it.0) > CONFIG_REFRESH_PERIOD);
-        return if is_refreshed {
-            RuleOutcome::Settled
-        } else {
-            RuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
-        };
+        let waiting = RuleOutcome::Wait(Waiting::Recovering { member, trouble: None });
+        return if is_refreshed { RuleOutcome::Settled } else { waiting };
     }
     // The survivor is the only member, unless one was added manually.
     if let Err(refusal) = cluster.gate.check_restart(id) {
@@ -244,12 +233,10 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     let started = pod.and_then(|pod| pod.started);
     let is_named = started.is_some_and(|it| now.duration_since(it) >= MEMBER_NAME_PUBLISH_DELAY);
     let restart = restart_pod_action(cluster.observed, ordinal, RestartReason::RecoveryOver);
-    match restart.filter(|_| is_named) {
-        Some(action) => RuleOutcome::Act(action),
-        None => {
-            RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
-        }
+    if let Some(action) = restart.filter(|_| is_named) {
+        return RuleOutcome::Act(action);
     }
+    RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
 }
 
 /// Makes the kubelet refresh the surviving member's configuration file if its pod cannot be restarted. The mounted file
@@ -261,12 +248,9 @@ pub(in crate::plan) fn refresh_survivor_config(
     let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
     let (ordinal, ..) = recovery_survivor(&cluster)?;
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
-    (would_pod_deletion_lose_data(desired, observed, ordinal)
-        && !is_force_new_cluster_set(observed))
-    .then(|| Task::RefreshConfig {
-        pod: desired.identity.member_name(ordinal),
-        uid: pod.uid.clone(),
-    })
+    let is_pinned = would_pod_deletion_lose_data(desired, observed, ordinal);
+    let (pod, uid) = (desired.identity.member_name(ordinal), pod.uid.clone());
+    (is_pinned && !is_force_new_cluster_set(observed)).then_some(Task::RefreshConfig { pod, uid })
 }
 
 /// Returns an action that protects one more volume from deletion during a quorum recovery. The volumes of all members
@@ -359,12 +343,8 @@ pub(in crate::plan) fn config_from_status(
     let files = voters.filter_map(|member| {
         let ordinal = desired.identity.ordinal_of_name(&member.name)?;
         let name = member_config::file_name(&desired.identity, ordinal);
-        let file = member_config::config_for_started_member(
-            desired,
-            ordinal,
-            parse_member_id(&member.id)?,
-        );
-        Some((name, file))
+        let id = parse_member_id(&member.id)?;
+        Some((name, member_config::config_for_started_member(desired, ordinal, id)))
     });
     files.collect()
 }

@@ -39,16 +39,16 @@ pub(in crate::plan) fn plan(
     if desired.size == 0 || observed.status.cluster_id.is_none() {
         return None;
     }
+    let restoring = || restore::restore_in_progress_plan(None, None, false);
     if restored_cluster_id(desired, observed).is_some() {
         // The next status write records the new cluster ID, which completes the restore.
-        return Some(restore::restore_in_progress_plan(None, None, false));
+        return Some(restoring());
     }
     let lost = || lost_data::wait_for_new_request(desired, observed);
     if has_member_0_been_restored(&desired.identity, observed) {
         let reverted = abort::plan(desired, observed);
-        return reverted
-            .or_else(lost)
-            .or_else(|| Some(start_restored_member(desired, observed, now)));
+        let start = || start_restored_member(desired, observed, now);
+        return Some(reverted.or_else(lost).unwrap_or_else(start));
     }
     if let Some(waiting) = lost() {
         return Some(waiting);
@@ -72,29 +72,20 @@ pub(in crate::plan) fn plan(
         if source.unsaved
             && let Some(keep) = recover::retain_deleted_volume(desired, observed, None)
         {
-            return Some(Plan {
-                action: Some(keep),
-                ..restore::restore_in_progress_plan(None, None, false)
-            });
+            return Some(Plan { action: Some(keep), ..restoring() });
         }
         return Some(stop_all_members(desired, observed));
     }
     if let Some(problem) = describe_blocking_pod(desired, observed) {
         let since = quorum_loss::unavailable_since(&observed.status);
         let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
-        return Some(with_abort_hint(restore::restore_in_progress_plan(
-            None,
-            Some(problem),
-            lasts,
-        )));
+        let blocked = restore::restore_in_progress_plan(None, Some(problem), lasts);
+        return Some(with_abort_hint(blocked));
     }
     if source.unsaved
         && let Some(keep) = recover::retain_other_volumes(desired, observed, 0)
     {
-        return Some(Plan {
-            action: Some(keep),
-            ..restore::restore_in_progress_plan(None, None, false)
-        });
+        return Some(Plan { action: Some(keep), ..restoring() });
     }
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let replaces = source.replaces.as_ref();
@@ -194,9 +185,7 @@ fn restore_blocked_reason(
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
-    if let Some(member) =
-        deleted_claim::member_on_deleted_claim(desired, observed).filter(|_| serves)
-    {
+    if serves && let Some(member) = deleted_claim::member_on_deleted_claim(desired, observed) {
         return Some(format!(
             "the PVC of {member} was deleted, and stopping its pod would delete its data. The \
              operator replaces the member first"
@@ -267,10 +256,8 @@ fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<Strin
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum_size(voters.count());
     let mut pods = observed.pods.iter();
-    let found = pods.find(|(ordinal, pod)| **ordinal == 0 || !few || !pod.terminating);
-    found.map(|(ordinal, pod)| {
-        let (name, node) = (desired.identity.member_name(*ordinal), pod.node.as_ref());
-        let from = node.map(|node| format!(" from node {node}"));
-        format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default())
-    })
+    let (ordinal, pod) = pods.find(|(ordinal, pod)| **ordinal == 0 || !few || !pod.terminating)?;
+    let name = desired.identity.member_name(*ordinal);
+    let from = pod.node.as_ref().map(|node| format!(" from node {node}"));
+    Some(format!("waiting for pod {name} to be deleted{}", from.unwrap_or_default()))
 }

@@ -26,9 +26,8 @@ pub(in crate::plan) fn wait_for_new_request(
 ) -> Option<Plan> {
     let (source, pod) = detect_lost_restored_data(desired, observed)?;
     let member = desired.identity.member_name(0);
-    if pod.is_some_and(PodView::is_running_and_not_deleted)
-        && observed.claims.get(&0).is_some_and(|it| it.terminating)
-    {
+    let is_claim_deleted = observed.claims.get(&0).is_some_and(|it| it.terminating);
+    if is_claim_deleted && pod.is_some_and(PodView::is_running_and_not_deleted) {
         // The operator cannot reach the member, which may be serving from the only copy.
         let problem = format!("{member}: {SAVE_DATA_FIRST_HINT}");
         return Some(restore::restore_in_progress_plan(None, Some(problem), true));
@@ -38,9 +37,8 @@ pub(in crate::plan) fn wait_for_new_request(
     }
     let request = retry_request_time(observed, pod)
         .map(|time| outage_restore_request(&source.backup, observed, time));
-    let advice = request
-        .iter()
-        .map(|it| format!("; to restore again: {}", it.kubectl_command(&desired.identity)));
+    let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
+    let advice = command.map(|command| format!("; to restore again: {}", command));
     let problem = format!(
         "{member} lost its data after the restore, and any writes since then are lost{}",
         advice.collect::<String>()

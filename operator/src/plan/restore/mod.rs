@@ -87,11 +87,9 @@ fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Pla
         bootstrap::restored_backup_name(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
     let claim = observed.claims.get(&0)?;
     // Only the restore pod shows that the data directory fits the current peer URL. An earlier release deleted it first.
-    let is_confirmed = observed.config.is_some()
-        || !claim.terminating
-            && observed.restore.as_ref().is_none_or(|view| {
-                view.pod.as_ref().is_some_and(|it| matches!(it.state, AgentState::Succeeded { .. }))
-            });
+    let has_succeeded = |pod: &AgentPod| matches!(pod.state, AgentState::Succeeded { .. });
+    let is_done = observed.restore.as_ref().is_none_or(|it| it.pod.iter().any(has_succeeded));
+    let is_confirmed = observed.config.is_some() || !claim.terminating && is_done;
     let cluster = InitialCluster::from_restore(&desired.identity, backup);
     is_confirmed.then(|| Plan {
         seeding: Some(SeedStep::Record { cluster, volumes: [(0, claim.uid.clone())].into() }),
@@ -120,12 +118,12 @@ pub(super) fn check_backup_fits(
     let claim = observed.claims.get(&0);
     let has = claim.and_then(|claim| claim.capacity.as_ref().or(claim.requested.as_ref()));
     let has = has.unwrap_or(&desired.storage_size);
-    if let Some(size) = source.size.filter(|size| *size >= desired.options.effective_quota_bytes())
-    {
+    let quota = desired.options.effective_quota_bytes();
+    if let Some(size) = source.size.filter(|size| *size >= quota) {
         return Some(format!(
             "the backup needs {} MiB but the database quota is {} MiB: {}",
             size >> 20,
-            desired.options.effective_quota_bytes() >> 20,
+            quota >> 20,
             desired.defaults.advice_for_raising_quota()
         ));
     }
@@ -171,13 +169,10 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
             let claim = observed.claims.get(&0).filter(|it| !it.terminating);
             let source = observed.restore.as_ref().and_then(|it| it.source.as_ref().ok());
             let replaces = source.and_then(|source| source.replaces.as_ref());
-            match claim.filter(|claim| !has_restored_backup(claim, &backup, replaces)) {
-                Some(claim) => {
-                    let step = RestoreStep::Accept { claim: claim.uid.clone(), backup };
-                    restore_in_progress_plan(Some(step), None, false)
-                }
-                None => delete_restore_pod(pod, now),
-            }
+            let unrecorded = claim.filter(|claim| !has_restored_backup(claim, &backup, replaces));
+            let Some(claim) = unrecorded else { return delete_restore_pod(pod, now) };
+            let step = RestoreStep::Accept { claim: claim.uid.clone(), backup };
+            restore_in_progress_plan(Some(step), None, false)
         }
         AgentState::Failed { message, finished } => {
             let pause = retry_delay(observed, *finished);
@@ -243,8 +238,7 @@ pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan
         config: Some(member_config::config_files(desired, &[(0, id)].into(), &BTreeSet::from([0]))),
         replicas: Some(1),
         protected_voters: 1,
-        waiting: Some(Waiting::FirstMembers { answering, wanted: 1, trouble }),
-        ..Plan::default()
+        ..Plan::wait(Waiting::FirstMembers { answering, wanted: 1, trouble })
     }
 }
 

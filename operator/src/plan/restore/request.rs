@@ -81,9 +81,8 @@ fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
 
 pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
     let mut conditions = observed.status.conditions.iter();
-    conditions
-        .find(|it| it.type_ == AVAILABLE && it.status == "False")
-        .map(|it| it.last_transition_time.0)
+    let outage = conditions.find(|it| it.type_ == AVAILABLE && it.status == "False")?;
+    Some(outage.last_transition_time.0)
 }
 
 fn has_outage_ended(observed: &Observed, outage: Timestamp) -> bool {
@@ -118,10 +117,8 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     };
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
-        return Some(format!(
-            "it was blocked for {} minutes ({why})",
-            BLOCKED_REQUEST_TIMEOUT.as_mins()
-        ));
+        let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
+        return Some(format!("it was blocked for {} minutes ({why})", minutes));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT)
         .then(|| format!("it did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))

@@ -60,15 +60,11 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
     {
         return RuleOutcome::Wait(waiting);
     }
-    let busy = || match observed {
-        // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
-        _ if observed.is_compacting && !has_nospace_alarm(observed) => {
-            Some("the compaction is done")
-        }
-        _ if observed.is_backed_up => Some("no backup is in progress"),
-        _ => None,
-    };
-    let why = rollout::disruption_blocker(cluster).or_else(|| busy().map(str::to_owned));
+    // While an alarm blocks writes, defragmenting before the compaction ends delays no client.
+    let awaits_compaction = observed.is_compacting && !has_nospace_alarm(observed);
+    let compaction = awaits_compaction.then_some("the compaction is done");
+    let busy = compaction.or(observed.is_backed_up.then_some("no backup is in progress"));
+    let why = rollout::disruption_blocker(cluster).or_else(|| busy.map(str::to_owned));
     if let Some(why) = why {
         let member = desired.identity.member_name(ordinal);
         return RuleOutcome::Wait(Waiting::Defragmentation { member, why });
@@ -101,10 +97,8 @@ fn next_member_to_defragment<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Memb
         let report = cluster.observed.report_by_id(member.id);
         report.is_some_and(|report| should_defragment(cluster, *ordinal, report))
     };
-    cluster
-        .voters()
-        .filter(pays)
-        .max_by_key(|(ordinal, member)| (Some(member.id) != leader, *ordinal))
+    let candidates = cluster.voters().filter(pays);
+    candidates.max_by_key(|(ordinal, member)| (Some(member.id) != leader, *ordinal))
 }
 
 fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberStatusResponse) -> bool {

@@ -26,11 +26,8 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     let Some(downgrade) = &desired.downgrade else {
         let is_reverted =
             downgrade_target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
-        return if is_reverted {
-            RuleOutcome::Act(Action::CancelDowngrade)
-        } else {
-            RuleOutcome::Settled
-        };
+        let cancel = RuleOutcome::Act(Action::CancelDowngrade);
+        return if is_reverted { cancel } else { RuleOutcome::Settled };
     };
     if cluster.is_resizing() {
         return RuleOutcome::Settled;
@@ -43,15 +40,12 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     {
         return RuleOutcome::Wait(waiting);
     }
-    let why = match rollout::disruption_blocker(cluster)
-        .or_else(|| rollout::upgrade_backup_blocker(observed))
-    {
-        Some(why) => why,
-        None if downgrade_target(observed).is_none() => {
-            return RuleOutcome::Act(Action::EnableDowngrade { to });
-        }
-        None => describe_downgrade_wait(to),
-    };
+    let blocker = rollout::disruption_blocker(cluster);
+    let blocker = blocker.or_else(|| rollout::upgrade_backup_blocker(observed));
+    if blocker.is_none() && downgrade_target(observed).is_none() {
+        return RuleOutcome::Act(Action::EnableDowngrade { to });
+    }
+    let why = blocker.unwrap_or_else(|| describe_downgrade_wait(to));
     RuleOutcome::Wait(Waiting::Rollout {
         change: Some(change),
         done: 0,

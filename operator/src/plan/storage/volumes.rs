@@ -28,12 +28,8 @@ pub(in crate::plan) fn expand_next_volume(
         larger || (asked_too_much && has_less)
     };
     let mut claims = observed.claims.iter();
-    let small = claims.find(|(_, claim)| claim.bound && !claim.terminating && differs(claim));
-    small.map(|(ordinal, claim)| Action::GrowVolume {
-        ordinal: *ordinal,
-        uid: claim.uid.clone(),
-        size: wanted.0.clone(),
-    })
+    let (&ordinal, claim) = claims.find(|(_, it)| it.bound && !it.terminating && differs(it))?;
+    Some(Action::GrowVolume { ordinal, uid: claim.uid.clone(), size: wanted.0.clone() })
 }
 
 pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
@@ -62,16 +58,13 @@ pub(in crate::plan) fn reject_unsupported_storage_edit(
     // A pre-provisioned volume may be larger than requested.
     let sizes = observed.claims.values().filter_map(|claim| {
         let (has, asked) = (claim.capacity.as_ref(), claim.requested.as_ref());
-        let both = has.zip(asked);
-        let lasting = both.map(|(has, asked)| quantity::min_quantity(has, asked));
+        let lasting = has.zip(asked).map(|(has, asked)| quantity::min_quantity(has, asked));
         lasting.or(asked).or(has)
     });
-    let has = largest_quantity(sizes);
-    let has = has.or(observed.status.volume_size.as_ref())?.clone();
-    quantity::is_less(&desired.storage_size, &has).then(|| Waiting::VolumeShrinkRefused {
-        wanted: desired.storage_size.0.clone(),
-        has: has.0,
-    })
+    let has = largest_quantity(sizes).or(observed.status.volume_size.as_ref())?.clone();
+    let is_shrunk = quantity::is_less(&desired.storage_size, &has);
+    let wanted = desired.storage_size.0.clone();
+    is_shrunk.then_some(Waiting::VolumeShrinkRefused { wanted, has: has.0 })
 }
 
 /// Returns the largest size that any PVC requests, or the size in the status if there are no PVCs.
