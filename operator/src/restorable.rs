@@ -81,9 +81,8 @@ impl RestorableRevisions {
     /// Returns the gap if the backup store has records of revisions above the highest one that it can restore.
     pub(crate) fn unrestorable_tail(&self) -> Option<RevisionGap> {
         let restorable = self.highest_revision_in_store();
-        self.known
-            .filter(|known| Some(*known) > restorable)
-            .map(|known| RevisionGap { restorable, known })
+        let known = self.known.filter(|known| Some(*known) > restorable)?;
+        Some(RevisionGap { restorable, known })
     }
 }
 

@@ -55,10 +55,10 @@ pub(super) fn compute_conditions(
             Some(waiting @ (Waiting::RestorePending { .. } | Waiting::Restoring { .. }))
                 if is_running =>
             {
-                new_condition(READY, false, waiting.reason(), waiting.to_string())
+                condition_from_waiting(READY, false, waiting)
             }
             Some(waiting @ Waiting::OutsideWindow { is_edited: true, .. }) if is_running => {
-                new_condition(READY, false, waiting.reason(), waiting.to_string())
+                condition_from_waiting(READY, false, waiting)
             }
             Some(waiting) if is_running && waiting.awaits_maintenance_window() => {
                 let message = "the cluster is available, and pending work is waiting for its maintenance \
@@ -199,34 +199,26 @@ fn available_condition(
              not voters yet";
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
-    match &observed.membership {
-        // The membership is known because a majority has just confirmed a read.
-        Membership::Known { .. } | Membership::Withheld => {
-            match no_space_message(desired, observed) {
-                None => {
-                    let message = "a majority of voters is responding";
-                    new_condition(AVAILABLE, true, "QuorumHealthy", message)
-                }
-                Some(message) => new_condition(AVAILABLE, false, "NoSpace", message),
-            }
+    // The membership is known because a majority has just confirmed a read.
+    if matches!(observed.membership, Membership::Known { .. } | Membership::Withheld) {
+        if let Some(message) = no_space_message(desired, observed) {
+            return new_condition(AVAILABLE, false, "NoSpace", message);
         }
-        Membership::Unknown { .. } | Membership::NotAsked => {
-            let reason = match observed.status.cluster_id {
-                Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => {
-                    REASON_RESTORING
-                }
-                Some(_) if is_first_start(observed, plan) => REASON_BOOTSTRAPPING,
-                Some(_) if is_scaling_up_from_zero(observed, now) => REASON_RESUMING,
-                Some(_) => REASON_QUORUM_LOST,
-                None => REASON_BOOTSTRAPPING,
-            };
-            let message = match plan.waiting.as_ref() {
-                Some(waiting) => waiting.to_string(),
-                None => "no member can confirm that the cluster has quorum".to_owned(),
-            };
-            new_condition(AVAILABLE, false, reason, message)
-        }
+        let message = "a majority of voters is responding";
+        return new_condition(AVAILABLE, true, "QuorumHealthy", message);
     }
+    let reason = match observed.status.cluster_id {
+        Some(_) if matches!(plan.waiting, Some(Waiting::Restoring { .. })) => REASON_RESTORING,
+        Some(_) if is_first_start(observed, plan) => REASON_BOOTSTRAPPING,
+        Some(_) if is_scaling_up_from_zero(observed, now) => REASON_RESUMING,
+        Some(_) => REASON_QUORUM_LOST,
+        None => REASON_BOOTSTRAPPING,
+    };
+    let message = match plan.waiting.as_ref() {
+        Some(waiting) => waiting.to_string(),
+        None => "no member can confirm that the cluster has quorum".to_owned(),
+    };
+    new_condition(AVAILABLE, false, reason, message)
 }
 
 /// Whether the members are starting for the first time, with no sign that their data is lost.
@@ -278,20 +270,15 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
     if desired.paused && !desired.deleting {
         return paused_condition(plan);
     }
+    let busy = |reason: &str, message: String| new_condition(PROGRESSING, true, reason, message);
     match (outcome, &plan.waiting) {
         (ActionOutcome::NotNow { action, why }, _) => {
-            new_condition(PROGRESSING, true, why.label(), format!("trying to {action}: {why}"))
+            busy(why.label(), format!("trying to {action}: {why}"))
         }
-        (ActionOutcome::Done(action), _) => {
-            new_condition(PROGRESSING, true, action.event_reason(), action.to_string())
-        }
-        (ActionOutcome::Nothing, Some(waiting)) => {
-            condition_from_waiting(PROGRESSING, true, waiting)
-        }
+        (ActionOutcome::Done(action), _) => busy(action.event_reason(), action.to_string()),
+        (ActionOutcome::Nothing, Some(waiting)) => busy(waiting.reason(), waiting.to_string()),
         (ActionOutcome::Nothing, None) => match &plan.action {
-            Some(next) => {
-                new_condition(PROGRESSING, true, next.event_reason(), format!("about to {next}"))
-            }
+            Some(next) => busy(next.event_reason(), format!("about to {next}")),
             None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
         },
     }

@@ -36,10 +36,8 @@ pub(super) fn compute_member_statuses(
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
         sorted.insert((ordinal, member.id), member);
     }
-    sorted
-        .into_iter()
-        .map(|((ordinal, _), member)| member_status(desired, observed, gate, ordinal, member, now))
-        .collect()
+    let status = |((at, _), member)| member_status(desired, observed, gate, at, member, now);
+    sorted.into_iter().map(status).collect()
 }
 
 /// Returns the statuses of a new cluster's initial members, before any has started. `volumes` holds the UIDs of their
@@ -80,9 +78,8 @@ fn member_status(
     // A learner whose database is growing is slow, not stuck.
     let is_growing = before.is_some_and(|before| db_size > before.db_size);
     let recorded = before.and_then(|before| before.volume.clone());
-    let answered_on = ordinal
-        .filter(|_| report.is_some())
-        .and_then(|ordinal| pvc_to_record(observed, ordinal, recorded.is_some()));
+    let answering = ordinal.filter(|_| report.is_some());
+    let answered_on = answering.and_then(|it| pvc_to_record(observed, it, recorded.is_some()));
     MemberStatus {
         name: match ordinal {
             Some(ordinal) => desired.identity.member_name(ordinal),
@@ -100,9 +97,7 @@ fn member_status(
         }),
         volume: answered_on.map(|claim| claim.uid.clone()).or(recorded),
         // Kept while the member is unreachable, because upgrades are validated against every member's version.
-        version: report
-            .map(|report| report.version.clone())
-            .or_else(|| before.and_then(|before| before.version.clone())),
+        version: report.map(|report| report.version.clone()).or_else(|| before?.version.clone()),
         db_size,
         message: (!healthy).then(|| match ordinal {
             Some(ordinal) => observed.unresponsive_reason(ordinal),
@@ -133,8 +128,7 @@ fn last_seen(before: Option<&MemberStatus>, answers: bool, now: Timestamp) -> Op
     }
     // A member that has never responded has no `lastSeen`.
     let before = before.filter(|before| before.version.is_some())?;
-    let known = before.last_seen.clone();
-    known.or_else(|| Some(Time(truncate_to_seconds(now))))
+    before.last_seen.clone().or_else(|| Some(Time(truncate_to_seconds(now))))
 }
 
 /// Updates a member's previous status while the membership is unknown. No member counts as healthy without quorum.

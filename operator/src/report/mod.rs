@@ -259,8 +259,7 @@ fn is_member_responding(observed: &Observed, id: &str) -> bool {
 
 #[must_use]
 pub fn is_available(status: &EtcdClusterStatus) -> bool {
-    let mut conditions = status.conditions.iter();
-    conditions.any(|condition| condition.type_ == AVAILABLE && condition.status == "True")
+    status.conditions.iter().any(|it| it.type_ == AVAILABLE && it.status == "True")
 }
 
 /// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a change need not be written
@@ -268,8 +267,7 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
 #[must_use]
 pub fn differ_only_in_progressing(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     statuses_equal_ignoring(one, other, |status| {
-        let progress = status.conditions.iter_mut();
-        for condition in progress.filter(|it| it.type_ == PROGRESSING) {
+        for condition in status.conditions.iter_mut().filter(|it| it.type_ == PROGRESSING) {
             condition.reason.clear();
             condition.message.clear();
         }
@@ -307,7 +305,6 @@ pub fn invalid_spec_status(
     invalid: &InvalidSpec,
     now: Timestamp,
 ) -> EtcdClusterStatus {
-    let mut status = previous.clone();
     let (reason, needs_attention) = match invalid {
         InvalidSpec::CertificateAwaited(_) => ("CertificateAwaited", false),
         InvalidSpec::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
@@ -315,9 +312,8 @@ pub fn invalid_spec_status(
     };
     let degraded = new_condition(DEGRADED, needs_attention, reason, invalid.to_string());
     let ready = new_condition(READY, false, reason, invalid.to_string());
-    status.conditions =
-        set_transition_times(&previous.conditions, vec![degraded, ready], None, now);
-    status
+    let conditions = set_transition_times(&previous.conditions, vec![degraded, ready], None, now);
+    EtcdClusterStatus { conditions, ..previous.clone() }
 }
 
 /// Computes `status.recoveries`. During a quorum recovery, the surviving member's etcd name holds the new count.
@@ -359,10 +355,8 @@ fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<
 
 /// Returns the names of the volumes retained by past and ongoing quorum recoveries.
 fn kept_volumes(observed: &Observed) -> Vec<String> {
-    let kept = observed
-        .claims
-        .values()
-        .filter(|claim| claim.kept == Some(DroppedMemberDataRetention::Volume));
+    let claims = observed.claims.values();
+    let kept = claims.filter(|claim| claim.kept == Some(DroppedMemberDataRetention::Volume));
     let kept = kept.filter_map(|claim| claim.volume.clone());
     let all: BTreeSet<String> = observed.status.kept_volumes.iter().cloned().chain(kept).collect();
     all.into_iter().collect()
@@ -413,11 +407,8 @@ fn compute_phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: b
     } else if previous == Phase::Creating && !has_joined {
         Phase::Creating
     } else if observed.membership == Membership::Withheld {
-        if ready_replicas(desired, observed, gate) == desired.size {
-            Phase::Running
-        } else {
-            Phase::Scaling
-        }
+        let are_all_ready = ready_replicas(desired, observed, gate) == desired.size;
+        if are_all_ready { Phase::Running } else { Phase::Scaling }
     } else if observed.membership.members().is_none() {
         Phase::Failed
     } else if is_complete && (desired.downgrade.is_some() || has_outdated_pods(desired, observed)) {

@@ -22,9 +22,8 @@ pub(super) fn restore_status(
     let (previous, time) = (observed.status.restore.clone(), Some(Time(truncate_to_seconds(now))));
     // A restore gives the cluster a new ID, or its first one.
     let has_new_id = cluster_id != observed.status.cluster_id.as_ref();
-    if let Some(restore) =
-        previous.clone().filter(|it| has_new_id && it.phase == RestorePhase::Restoring)
-    {
+    let running = previous.clone().filter(|it| it.phase == RestorePhase::Restoring);
+    if has_new_id && let Some(restore) = running {
         let message = restore.message.filter(|_| restore.revision.is_some());
         return Some(RestoreStatus { phase: RestorePhase::Completed, message, ..restore });
     }
@@ -39,10 +38,8 @@ pub(super) fn restore_status(
     let has_started =
         |it: &RestoreStatus| matches!(it.phase, RestorePhase::Restoring | RestorePhase::Reverting);
     let started = previous.clone().filter(|it| has_started(it) && new.request.is_none());
-    let current = request::current_restore_request_status(observed)
-        .cloned()
-        .or(started.clone())
-        .unwrap_or(new);
+    let recorded = request::current_restore_request_status(observed).cloned();
+    let current = recorded.or(started.clone()).unwrap_or(new);
     let runs = observed.stateful_set_replicas() > 0;
     match &plan.waiting {
         Some(Waiting::Restoring { .. }) if !(desired.paused && runs) || has_started(&current) => {
@@ -71,11 +68,8 @@ fn in_progress_status(
     plan: &Plan,
     restore: RestoreStatus,
 ) -> RestoreStatus {
-    let phase = if is_restore_being_aborted(desired, observed) {
-        RestorePhase::Reverting
-    } else {
-        RestorePhase::Restoring
-    };
+    let is_aborted = is_restore_being_aborted(desired, observed);
+    let phase = if is_aborted { RestorePhase::Reverting } else { RestorePhase::Restoring };
     let restore = RestoreStatus { phase, blocked_since: None, ..restore };
     let pod = observed.restore.as_ref().and_then(|it| it.pod.as_ref());
     let reached = pod.and_then(|pod| match &pod.state {

@@ -51,14 +51,9 @@ pub fn quorum_lost_status(
     now: Timestamp,
 ) -> EtcdClusterStatus {
     let (running, voters) = count_running_voters(cluster.as_ref(), previous, pods);
-    let waiting = Waiting::MembershipUnknown {
-        why: format!(
-            "{running} of {voters} voters are running, and quorum needs {}",
-            quorum_size(voters)
-        ),
-        trouble: None,
-        advice: None,
-    };
+    let needed = quorum_size(voters);
+    let why = format!("{running} of {voters} voters are running, and quorum needs {}", needed);
+    let waiting = Waiting::MembershipUnknown { why, trouble: None, advice: None };
     let mut all = vec![
         conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string()),
         conditions::condition_from_waiting(PROGRESSING, true, &waiting),
@@ -87,12 +82,9 @@ fn count_running_voters(
 ) -> (usize, usize) {
     let voters = status.members.iter().filter(|member| !member.learner);
     let runs = |member: &&MemberStatus| {
-        let ordinal = identity.ordinal_of_name(&member.name);
-        if ordinal.is_none() {
-            // An external member has no pod to check.
-            return member.healthy;
-        }
-        let pod = ordinal.and_then(|ordinal| pods.get(&ordinal));
+        // An external member has no pod to check.
+        let Some(ordinal) = identity.ordinal_of_name(&member.name) else { return member.healthy };
+        let pod = pods.get(&ordinal);
         let has_served = |pod: &PodView| member.healthy || pod.ready || pod.withdrawn.is_some();
         pod.is_some_and(|pod| pod.is_running_and_not_deleted() && has_served(pod))
     };
@@ -103,10 +95,6 @@ fn mark_unhealthy_without_quorum(member: MemberStatus) -> MemberStatus {
     if !member.healthy {
         return member;
     }
-    MemberStatus {
-        role: MemberRole::Unknown,
-        healthy: false,
-        message: Some("the member is running but has no quorum".to_owned()),
-        ..member
-    }
+    let message = Some("the member is running but has no quorum".to_owned());
+    MemberStatus { role: MemberRole::Unknown, healthy: false, message, ..member }
 }

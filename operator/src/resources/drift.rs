@@ -105,9 +105,7 @@ pub fn without_extra_list_items(live: &Value, desired: &Value) -> Value {
 
 /// Compares maps of quantities by value, because the API server normalizes them: `1024Mi` is read back as `1Gi`.
 fn are_quantities_equal(live: &Map<String, Value>, desired: &Map<String, Value>) -> bool {
-    desired
-        .iter()
-        .all(|(key, desired)| is_quantity_equal(live.get(key).unwrap_or(&Value::Null), desired))
+    desired.iter().all(|(key, it)| is_quantity_equal(live.get(key).unwrap_or(&Value::Null), it))
 }
 
 fn is_quantity_equal(live: &Value, desired: &Value) -> bool {

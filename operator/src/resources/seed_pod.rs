@@ -136,10 +136,8 @@ pub(crate) fn seed_pod(
     // The pod has the members' labels, so Services would select it.
     spec["readinessGates"] = never_passing_readiness_gates();
     add_volumes(&mut spec, identity, ordinal);
-    isolate_seed_etcd_container(
-        &mut spec["containers"][0],
-        seed_etcd_arguments(identity, cluster, ordinal),
-    );
+    let arguments = seed_etcd_arguments(identity, cluster, ordinal);
+    isolate_seed_etcd_container(&mut spec["containers"][0], arguments);
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
@@ -158,9 +156,8 @@ fn isolate_seed_etcd_container(etcd: &mut Value, arguments: Vec<String>) {
     // Since 3.5.6, etcd needs neither its peers nor DNS to bootstrap.
     if let Some(variables) = etcd["env"].as_array_mut() {
         variables.retain(|it| UNREACHABLE_PROXY_ENV.iter().all(|(name, _)| it["name"] != *name));
-        variables.extend(
-            UNREACHABLE_PROXY_ENV.map(|(name, value)| json!({"name": name, "value": value})),
-        );
+        let proxy = UNREACHABLE_PROXY_ENV.map(|(name, it)| json!({"name": name, "value": it}));
+        variables.extend(proxy);
     }
     // A lifecycle hook may wait for a member that serves. etcd ignores ETCD_* variables only when it reads a
     // configuration file.

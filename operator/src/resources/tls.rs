@@ -183,10 +183,8 @@ pub(super) fn agent_env_vars(secret: &str) -> Vec<Value> {
         (CLIENT_KEY_ENV_VAR, "operator.key"),
         (SERVER_NAME_ENV_VAR, SERVER_NAME_KEY),
     ];
-    all.map(|(name, key)| {
-        json!({"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}})
-    })
-    .into()
+    let source = |key: &str| json!({"secretKeyRef": {"name": secret, "key": key}});
+    all.map(|(name, key)| json!({"name": name, "valueFrom": source(key)})).into()
 }
 
 /// The Secret annotation with the time of the last certificate change.
@@ -278,10 +276,8 @@ pub(crate) fn ca_secret(desired: &Desired, cas: &ClusterCas) -> Value {
 /// Reads the cluster's CAs from their Secret. Returns `None` if it is incomplete or damaged.
 pub(crate) fn read_cluster_cas(secret: &Secret) -> Option<ClusterCas> {
     let read = |current: &str, next: &str| {
-        Some(RotatingCa {
-            current: read_key_pair(secret, current)?,
-            next: read_key_pair(secret, next)?,
-        })
+        let (current, next) = (read_key_pair(secret, current)?, read_key_pair(secret, next)?);
+        Some(RotatingCa { current, next })
     };
     let cas = ClusterCas { clients: read("tls", "next")?, peers: read("peer", "next-peer")? };
     cas.is_well_formed().then_some(cas)
@@ -354,9 +350,7 @@ fn render_secret<const N: usize>(
     more: [(&str, String); N],
 ) -> Value {
     let pairs = pairs.iter().flat_map(|(name, pair)| {
-        cert_and_key_file_names(name)
-            .into_iter()
-            .zip([&pair.certificate, &pair.key].map(String::clone))
+        cert_and_key_file_names(name).into_iter().zip([pair.certificate.clone(), pair.key.clone()])
     });
     let data = pairs.chain(more.map(|(key, text)| (key.to_owned(), text)));
     let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
@@ -401,9 +395,8 @@ mod tests {
 
     fn check_certificate(certificate: &ExternalCertificate) -> Result<(), String> {
         let now = "2026-12-20T00:00:00Z".parse().expect("a time");
-        certificate
-            .validate_for_names(&[SERVER_DNS_NAME.to_owned()], now)
-            .map_err(|error| error.to_string())
+        let names = [SERVER_DNS_NAME.to_owned()];
+        certificate.validate_for_names(&names, now).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -143,8 +143,7 @@ impl RotatingCa {
     #[must_use]
     pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
         let next = valid_from(&self.next.certificate).ok()?;
-        let is_legacy = self.current.is_legacy_ed25519_ca();
-        is_legacy.then(|| next + TRUST_PROPAGATION_PERIOD)
+        self.current.is_legacy_ed25519_ca().then(|| next + TRUST_PROPAGATION_PERIOD)
     }
 
     fn is_next_ca_trusted(&self, now: Timestamp) -> Result<bool, TlsError> {

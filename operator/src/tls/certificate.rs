@@ -40,10 +40,8 @@ impl PresentedCertificate {
     pub(super) fn from_der(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, certificate) = parse_x509_certificate(certificate).ok()?;
         let end = certificate.validity().not_after.timestamp();
-        Some(Self {
-            signer: certificate.issuer().to_string(),
-            not_after: Timestamp::from_second(end).ok()?,
-        })
+        let not_after = Timestamp::from_second(end).ok()?;
+        Some(Self { signer: certificate.issuer().to_string(), not_after })
     }
 }
 
@@ -155,10 +153,8 @@ pub(super) fn first_name_covered_by_cert(
                 "it has no DNS or IP subject alternative names (SANs), and clients ignore the common name: reissue it with the SAN {expected}"
             )));
         }
-        return Err(TlsError::Unsound(format!(
-            "it is valid for {}, but clients connect to {expected}",
-            has.join(", ")
-        )));
+        let why = format!("it is valid for {}, but clients connect to {expected}", has.join(", "));
+        return Err(TlsError::Unsound(why));
     };
     ServerName::try_from(name.clone()).map_err(|_| TlsError::Name(name.clone()))
 }
@@ -232,10 +228,8 @@ pub(super) fn build_root_store(authorities: &[String]) -> Result<RootCertStore, 
 }
 
 pub(super) fn parse_chain(certificates: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let all = CertificateDer::pem_slice_iter(certificates.as_bytes());
-    let all: Result<Vec<_>, _> = all.collect();
-    let all = all.ok().filter(|all| !all.is_empty());
-    all.ok_or(TlsError::NotACertificate("tls.crt"))
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificates.as_bytes()).collect();
+    all.ok().filter(|all| !all.is_empty()).ok_or(TlsError::NotACertificate("tls.crt"))
 }
 
 fn inspect_leaf<T>(

@@ -89,12 +89,8 @@ impl RotationModel {
         let id = current.ca_bundle_hash();
         let mut lists = self.lists.iter();
         let members_know = lists.all(|list| self.history[*list].1.ca_bundle_hash() == id);
-        let next = current.next_rotation_step(&desired_certificates(
-            &self.signers,
-            members_know,
-            self.now,
-        ));
-        let next = next.expect("a step");
+        let desired = desired_certificates(&self.signers, members_know, self.now);
+        let next = current.next_rotation_step(&desired).expect("a step");
         if next != *current {
             self.history.push((self.now, next));
         }
@@ -122,9 +118,7 @@ impl RotationModel {
     fn apply_event(&mut self, event: &RotationEvent) {
         match event {
             RotationEvent::Reconcile => self.reconcile(),
-            RotationEvent::Seconds(seconds) => {
-                self.advance_time(SignedDuration::from_secs(*seconds))
-            }
+            RotationEvent::Seconds(count) => self.advance_time(SignedDuration::from_secs(*count)),
             RotationEvent::Restart(member) => self.lists[*member] = self.latest_history_index(),
             RotationEvent::RefreshFiles(who) => self.files[*who] = self.latest_history_index(),
             RotationEvent::ReplaceCa => {
@@ -153,10 +147,8 @@ impl RotationModel {
                 assert!(accepted, "a client refuses a member");
             }
             for client in [&user.user, &operator.operator] {
-                assert!(
-                    self.is_signed_by_any(&start.accepted, client),
-                    "a member refuses a client"
-                );
+                let accepted = self.is_signed_by_any(&start.accepted, client);
+                assert!(accepted, "a member refuses a client");
             }
             // Includes the member itself, because any peer may be at the same generation.
             for other in members {

@@ -37,8 +37,7 @@ pub(super) fn legacy_certificates(
         now,
     });
     let made = |signer: &RotatingCa, subject| {
-        let made = signer.current.issue_with_key(&ed25519_key(), &subject, now);
-        made.expect("a certificate")
+        signer.current.issue_with_key(&ed25519_key(), &subject, now).expect("a certificate")
     };
     let (clients, peers) = (&signers.clients, &signers.peers);
     let in_use = ActiveCertificates {

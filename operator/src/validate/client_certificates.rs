@@ -88,10 +88,8 @@ mod tests {
             "selector": {}, "serviceName": "demo",
             "template": {"metadata": {"annotations": template}},
         }});
-        let live = LiveObjects {
-            stateful_set: Some(serde_json::from_value(set).expect("a StatefulSet")),
-            ..LiveObjects::default()
-        };
+        let stateful_set = Some(serde_json::from_value(set).expect("a StatefulSet"));
+        let live = LiveObjects { stateful_set, ..LiveObjects::default() };
         let inputs = DesiredStateInputs {
             setup: &CurrentMemberConfig::from_status(&cluster, "cluster.local"),
             live: &live,
@@ -109,9 +107,7 @@ mod tests {
     fn rollout_is_not_reverted_before_users_are_read() {
         let required = json!({tls::TLS_MODE_ANNOTATION: "Required"});
         assert!(still_requires_certificates(&required), "the rollout has not started");
-        assert!(
-            !still_requires_certificates(&json!({})),
-            "an operator that had read the users started the rollout"
-        );
+        let is_reverted = still_requires_certificates(&json!({}));
+        assert!(!is_reverted, "an operator that had read the users started the rollout");
     }
 }

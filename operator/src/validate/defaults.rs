@@ -28,9 +28,8 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     }
     desired.defaults = recorded_defaults(cluster, live, &desired.identity.uid);
     if desired.defaults != EtcdOptionDefaults::Etcd {
-        desired.options = desired
-            .defaults
-            .fill_in_etcd_options(&desired.options, volume_bytes_for_quota(desired, live));
+        let bytes = volume_bytes_for_quota(desired, live);
+        desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
     }
     let name = desired.defaults.recorded_name().unwrap_or(BUILT_IN_DEFAULTS_MARKER);
     desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), name.to_owned());
@@ -266,26 +265,17 @@ mod tests {
             });
             live.claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
             let annotations = desired_with_defaults(&cluster, &live).claims.annotations;
-            assert_eq!(
-                annotations[LARGEST_SPEC_SIZE_ANNOTATION], expected,
-                "{spec}, {recorded:?}, {requested}"
-            );
+            let largest = &annotations[LARGEST_SPEC_SIZE_ANNOTATION];
+            assert_eq!(largest, expected, "{spec}, {recorded:?}, {requested}");
         }
     }
 
     #[test]
     fn retained_volumes_keep_the_defaults_of_their_data() {
-        let new = cluster(json!({}));
-        for defaults in [
-            EtcdOptionDefaults::Etcd,
-            EtcdOptionDefaults::Lasting,
-            EtcdOptionDefaults::Bounded,
-            EtcdOptionDefaults::Joined,
-        ] {
-            let earlier = desired_with_defaults(
-                &cluster(json!({"clusterID": "c"})),
-                &live_objects(&new, defaults),
-            );
+        use EtcdOptionDefaults::{Bounded, Etcd, Joined, Lasting};
+        let (new, bootstrapped) = (cluster(json!({})), cluster(json!({"clusterID": "c"})));
+        for defaults in [Etcd, Lasting, Bounded, Joined] {
+            let earlier = desired_with_defaults(&bootstrapped, &live_objects(&new, defaults));
             let retained = claim_template(&earlier, "data-0".to_owned(), &earlier.storage_size);
             let live = LiveObjects { left: [(0, retained)].into(), ..LiveObjects::default() };
             assert_eq!(desired_with_defaults(&new, &live).defaults, defaults);

@@ -64,34 +64,30 @@ pub(crate) fn resolve_valid_spec<'a>(
     let text = set.and_then(|set| set.annotations().get(LAST_VALID_SPEC_ANNOTATION));
     let last = text.and_then(|text| serde_json::from_str::<StoredLastValidSpec>(text).ok());
     let last_spec = last.as_ref().map(|it| &it.spec);
-    match validate_without_hash(cluster, DEFAULT_DOMAIN)
-        .and_then(|_| check_newer_validation_rules(cluster, last_spec))
-    {
-        Ok(()) => Ok(restore_pruned_fields(cluster, last)),
-        Err(invalid) => {
-            let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
-            let earlier = earlier.filter(|it| validate_without_hash(it, DEFAULT_DOMAIN).is_ok());
-            let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
-            if cluster.spec.storage.retention_policy == RetentionPolicy::Retain {
-                // An unrecognized policy also parses as `Retain`. That is the safe choice: retained volumes can still
-                // be deleted.
-                earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
-            }
-            let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
-            let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
-                true => ". That spec has no backup encryption, so backups are suspended",
-                false => "",
-            };
-            Ok(LastValidSpec {
-                cluster: Cow::Owned(earlier),
-                why: Some(format!(
-                    "{invalid} (the cluster keeps its last valid spec until you fix \
-                     this){but}"
-                )),
-                note: text.cloned(),
-            })
-        }
+    let checked = validate_without_hash(cluster, DEFAULT_DOMAIN);
+    let checked = checked.and_then(|_| check_newer_validation_rules(cluster, last_spec));
+    let Err(invalid) = checked else { return Ok(restore_pruned_fields(cluster, last)) };
+    let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
+    let earlier = earlier.filter(|it| validate_without_hash(it, DEFAULT_DOMAIN).is_ok());
+    let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
+    if cluster.spec.storage.retention_policy == RetentionPolicy::Retain {
+        // An unrecognized policy also parses as `Retain`. That is the safe choice: retained volumes can still
+        // be deleted.
+        earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
     }
+    let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
+    let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
+        true => ". That spec has no backup encryption, so backups are suspended",
+        false => "",
+    };
+    Ok(LastValidSpec {
+        cluster: Cow::Owned(earlier),
+        why: Some(format!(
+            "{invalid} (the cluster keeps its last valid spec until you fix \
+             this){but}"
+        )),
+        note: text.cloned(),
+    })
 }
 
 /// Checks the spec against the validation rules that were added in later operator releases. Ignores errors that are
@@ -187,12 +183,8 @@ fn restore_pruned_fields(
             }
         }
     }
-    let cluster = match lost.as_slice() {
-        [] => Cow::Borrowed(cluster),
-        _ => {
-            cluster_with_json_spec(cluster, spec.clone()).map_or(Cow::Borrowed(cluster), Cow::Owned)
-        }
-    };
+    let restored = (!lost.is_empty()).then(|| cluster_with_json_spec(cluster, spec.clone()));
+    let cluster = restored.flatten().map_or(Cow::Borrowed(cluster), Cow::Owned);
     let note = StoredLastValidSpec { generation: cluster.metadata.generation, lost, spec };
     LastValidSpec {
         why: (!note.lost.is_empty()).then(|| pruned_fields_message(&note.lost)),

@@ -209,13 +209,8 @@ fn choose_version(
     let Some(running) = running else {
         let image = target_image?;
         target.check_known_bugs()?;
-        return Ok(VersionChoice {
-            version: target,
-            version_refused: None,
-            refused: None,
-            downgrade: None,
-            image,
-        });
+        let (version_refused, refused, downgrade) = (None, None, None);
+        return Ok(VersionChoice { version: target, version_refused, refused, downgrade, image });
     };
     let path = running.check_change_to(target);
     let (version, downgrade) = match (&target_image, path) {
@@ -237,10 +232,7 @@ fn choose_version(
 
 /// Returns the TLS settings with only the valid DNS names, and an error for the first invalid name.
 fn validate_tls_options(options: &TlsOptions) -> (Option<DesiredTls>, Option<InvalidSpec>) {
-    let is_name = |name: &&String| {
-        let name = name.strip_prefix("*.").unwrap_or(name);
-        ServerName::try_from(name).is_ok()
-    };
+    let is_name = |it: &&String| ServerName::try_from(it.strip_prefix("*.").unwrap_or(it)).is_ok();
     let (names, invalid): (Vec<&String>, Vec<_>) = options.dns_names.iter().partition(is_name);
     let invalid = invalid.first().map(|name| InvalidSpec::DnsName { name: (*name).clone() });
     let tls = (options.mode != TlsMode::Disabled).then(|| DesiredTls {

@@ -110,20 +110,10 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
     let name = backup.metadata.name.as_deref().unwrap_or_default();
     let cluster = from.cluster;
     let time = backup.requested_at().map(|it| it.to_string()).unwrap_or_default();
-    let mut arguments = to_strings([
-        "agent",
-        "backup",
-        "--member",
-        &cluster.member_dns_name(from.member),
-        "--store",
-        &json!(from.store).to_string(),
-        "--cluster",
-        &cluster.namespace_name_and_uid(),
-        "--name",
-        name,
-        "--time",
-        &time,
-    ]);
+    let (member, store) = (cluster.member_dns_name(from.member), json!(from.store).to_string());
+    let mut arguments = to_strings(["agent", "backup", "--member", &member, "--store", &store]);
+    arguments.extend(to_strings(["--cluster", &cluster.namespace_name_and_uid()]));
+    arguments.extend(to_strings(["--name", name, "--time", &time]));
     arguments.extend(from.more.iter().cloned());
     let resources = template::agent_resources(from.resources);
     let mut container = agent_container(from.image, &arguments, from.store, resources);
@@ -131,21 +121,16 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
     for variable in tls.chain(literal_env_vars(from.variables)) {
         push_to_array(&mut container["env"], variable);
     }
+    let own_labels = [(BACKUP_LABEL, name), (CLUSTER_LABEL, cluster.name.as_str())];
+    let labels = agent_labels("etcd-backup", &cluster.name, own_labels);
+    let labels = template::labels_for_pod_beside_members(from.template, labels, &cluster.labels());
     let mut pod = json!({
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
             "name": backup_pod_name(name, attempt),
             "namespace": cluster.namespace,
-            "labels": template::labels_for_pod_beside_members(
-                from.template,
-                agent_labels(
-                    "etcd-backup",
-                    &cluster.name,
-                    [(BACKUP_LABEL, name), (CLUSTER_LABEL, &cluster.name)],
-                ),
-                &cluster.labels(),
-            ),
+            "labels": labels,
             "annotations": template::inherited_annotations(from.template).collect::<BTreeMap<_, _>>(),
             "ownerReferences": [{
                 "apiVersion": "etcd.etcd.io/v1alpha1",
@@ -267,9 +252,8 @@ fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     // It runs alongside the restore container, which already requests as much as a member.
     let requests = resources.requests.get_or_insert_default();
     requests.retain(|name, _| name == "ephemeral-storage");
-    requests.extend(
-        ETCD_SIDECAR_REQUESTS.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))),
-    );
+    let own = ETCD_SIDECAR_REQUESTS.map(|(name, it)| (name.to_owned(), Quantity(it.to_owned())));
+    requests.extend(own);
     json!({
         "name": "etcd",
         "image": desired.image,
@@ -290,9 +274,8 @@ pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
     let Some(policy) = policy else { return pod };
     for field in ["initContainers", "containers"] {
         let containers = pod["spec"][field].as_array_mut().into_iter().flatten();
-        for container in
-            containers.filter(|it| it["name"] == AGENT_CONTAINER || it["name"] == COPY_CONTAINER)
-        {
+        let is_ours = |name: &Value| *name == AGENT_CONTAINER || *name == COPY_CONTAINER;
+        for container in containers.filter(|it| is_ours(&it["name"])) {
             container["imagePullPolicy"] = json!(policy);
         }
     }
@@ -306,18 +289,10 @@ fn agent_fetch_arguments(
     now: Timestamp,
 ) -> Vec<String> {
     let folder = dir.strip_prefix(DATA_MOUNT).map(|it| it.trim_matches('/').to_owned());
-    let mut arguments = to_strings([
-        "agent",
-        "fetch",
-        "--store",
-        &json!(from.store).to_string(),
-        "--version",
-        &desired.version.to_string(),
-        "--quota",
-        &desired.options.effective_quota_bytes().to_string(),
-        "--data-dir",
-        &folder.unwrap_or_default(),
-    ]);
+    let (store, version) = (json!(from.store).to_string(), desired.version.to_string());
+    let quota = desired.options.effective_quota_bytes().to_string();
+    let mut arguments = to_strings(["agent", "fetch", "--store", &store, "--version", &version]);
+    arguments.extend(to_strings(["--quota", &quota, "--data-dir", &folder.unwrap_or_default()]));
     arguments.extend(if from.is_data_dir {
         to_strings(["--file", &from.backup, "--served-at", &ETCD_SIDECAR_PORT.to_string()])
     } else if from.is_file {
@@ -361,21 +336,12 @@ fn etcdutl_restore_arguments(
 ) -> Vec<String> {
     let (name, url) = (identity.member_name(0), identity.peer_url(0));
     let snapshot = format!("{STAGING_DIR}/{SNAPSHOT_FILE}");
-    to_strings([
-        "snapshot",
-        "restore",
-        &snapshot,
-        "--data-dir",
-        data_dir,
-        "--name",
-        &name,
-        "--initial-cluster",
-        &format!("{name}={url}"),
-        "--initial-cluster-token",
-        &identity.restore_cluster_token(&from.backup, from.replaces.as_ref()),
-        "--initial-advertise-peer-urls",
-        &url,
-    ])
+    let token = identity.restore_cluster_token(&from.backup, from.replaces.as_ref());
+    let mut arguments = to_strings(["snapshot", "restore", &snapshot, "--data-dir", data_dir]);
+    arguments.extend(to_strings(["--name", &name, "--initial-cluster", &format!("{name}={url}")]));
+    arguments.extend(to_strings(["--initial-cluster-token", &token]));
+    arguments.extend(to_strings(["--initial-advertise-peer-urls", &url]));
+    arguments
 }
 
 pub(super) fn to_strings<const N: usize>(arguments: [&str; N]) -> Vec<String> {
@@ -467,9 +433,7 @@ fn escape_dollars(text: &str) -> String {
 pub(super) fn literal_env_vars(
     variables: &BTreeMap<String, String>,
 ) -> impl Iterator<Item = Value> {
-    let variable =
-        |(name, value): (&String, &String)| json!({"name": name, "value": escape_dollars(value)});
-    variables.iter().map(variable)
+    variables.iter().map(|(name, value)| json!({"name": name, "value": escape_dollars(value)}))
 }
 
 fn credential_env_vars(store: &Store) -> Vec<Value> {

@@ -152,20 +152,12 @@ fn archiver_arguments(
     how: &Continuous,
 ) -> Vec<String> {
     let [host, ..] = identity.client_dns_names();
-    let mut arguments = to_strings([
-        "agent",
-        "follow",
-        "--member",
-        &host,
-        "--store",
-        &json!(from.options.store).to_string(),
-        "--cluster",
-        &identity.namespace_name_and_uid(),
-        "--recoveries",
-        &from.recoveries.to_string(),
-        "--http-address",
-        &format!("[::]:{ARCHIVER_HTTP_PORT}"),
-    ]);
+    let store = json!(from.options.store).to_string();
+    let cluster = identity.namespace_name_and_uid();
+    let (recoveries, address) = (from.recoveries.to_string(), format!("[::]:{ARCHIVER_HTTP_PORT}"));
+    let mut arguments = to_strings(["agent", "follow", "--member", &host, "--store", &store]);
+    arguments.extend(to_strings(["--cluster", &cluster, "--recoveries", &recoveries]));
+    arguments.extend(to_strings(["--http-address", &address]));
     let times = [("--interval", how.interval_seconds()), ("--log-hours", how.retention_hours())];
     let times = times.into_iter().filter_map(|(flag, time)| Some((flag, time?)));
     arguments.extend(times.flat_map(|(flag, time)| [flag.to_owned(), time.to_string()]));

@@ -77,8 +77,6 @@ impl DesiredCertificates<'_> {
     pub(super) fn cas_for_verifying_clients(&self, policy: ExternalCaPolicy) -> Vec<String> {
         let own = self.own.iter().filter(|_| policy == ExternalCaPolicy::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
-        let mut all = ca_certificates(&self.signers.clients);
-        all.extend(own);
-        all
+        ca_certificates(&self.signers.clients).into_iter().chain(own).collect()
     }
 }

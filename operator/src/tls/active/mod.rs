@@ -59,20 +59,15 @@ impl ActiveCertificates {
     #[must_use]
     pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);
-        ours.is_none().then(|| ExternalCertificate {
-            server: self.server.clone(),
-            authorities: self.authorities.clone(),
-        })
+        let (server, authorities) = (self.server.clone(), self.authorities.clone());
+        ours.is_none().then_some(ExternalCertificate { server, authorities })
     }
 
     /// Returns whether members accept client certificates from external CAs.
     #[must_use]
     pub fn external_ca_policy(&self, signers: &ClusterCas) -> ExternalCaPolicy {
-        if self.accepted.iter().all(|it| signers.clients.is_own_ca(it)) {
-            ExternalCaPolicy::Refused
-        } else {
-            ExternalCaPolicy::Accepted
-        }
+        let are_all_ours = self.accepted.iter().all(|it| signers.clients.is_own_ca(it));
+        if are_all_ours { ExternalCaPolicy::Refused } else { ExternalCaPolicy::Accepted }
     }
 
     /// Returns a short hash of the CAs that members trust, used to name the CA bundle ConfigMap.

@@ -35,6 +35,7 @@ impl ActiveCertificates {
         desired: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
     ) -> Result<Self, TlsError> {
+        use CertificateSubject::{Client, Server};
         Ok(Self {
             server: desired.server_certificate()?,
             authorities: desired.cas_for_verifying_server(),
@@ -43,10 +44,8 @@ impl ActiveCertificates {
             user: desired.issue_client_certificate(CLIENT_COMMON_NAME)?,
             gateway: Some(desired.issue_anonymous_certificate()?),
             accepted: desired.cas_for_verifying_clients(policy),
-            peer: desired
-                .issue_peer_certificate(&CertificateSubject::Server(desired.peer_names))?,
-            peer_client: desired
-                .issue_peer_certificate(&CertificateSubject::Client(PEER_COMMON_NAME))?,
+            peer: desired.issue_peer_certificate(&Server(desired.peer_names))?,
+            peer_client: desired.issue_peer_certificate(&Client(PEER_COMMON_NAME))?,
             peers_accepted: ca_certificates(&desired.signers.peers),
         })
     }

@@ -25,15 +25,8 @@ fn desired_certificates<'a>(
     members_know: bool,
     now: Timestamp,
 ) -> DesiredCertificates<'a> {
-    DesiredCertificates {
-        signers,
-        own: None,
-        names,
-        peer_names: names,
-        members_know,
-        members_show: true,
-        now,
-    }
+    let (own, peer_names, members_show) = (None, names, true);
+    DesiredCertificates { signers, own, names, peer_names, members_know, members_show, now }
 }
 
 fn step(
@@ -93,13 +86,9 @@ fn assert_all_trust_each_other(before: &ActiveCertificates, after: &ActiveCertif
 
 fn new_cluster_certificates() -> (ClusterCas, ActiveCertificates) {
     let signers = ClusterCas::new("demo", day(0)).expect("authorities");
-    let first = ActiveCertificates::issue_initial(&desired_certificates(
-        &signers,
-        &server_names(),
-        true,
-        day(0),
-    ))
-    .expect("certificates");
+    let names = server_names();
+    let desired = desired_certificates(&signers, &names, true, day(0));
+    let first = ActiveCertificates::issue_initial(&desired).expect("certificates");
     (signers, first)
 }
 
@@ -167,10 +156,8 @@ fn external_certificate_is_validated_and_used_after_its_ca_is_trusted() {
     assert_eq!(first.external_ca_policy(&signers), ExternalCaPolicy::Refused);
     assert_eq!(last.external_ca_policy(&signers), ExternalCaPolicy::Accepted);
     let asked_for = server_names();
-    let desired = DesiredCertificates {
-        own: Some(&own),
-        ..desired_certificates(&signers, &asked_for, true, day(1))
-    };
+    let desired = desired_certificates(&signers, &asked_for, true, day(1));
+    let desired = DesiredCertificates { own: Some(&own), ..desired };
     let for_servers =
         first.next_rotation_step_with_policy(&desired, ExternalCaPolicy::Refused).expect("a step");
     assert_eq!(for_servers.accepted, first.accepted, "the external CA signs for any requester");
@@ -247,8 +234,7 @@ fn client_that_reloads_yearly_survives_legacy_ca_rotation() {
         }
         clients.push(in_use.clone());
     }
-    let all = [&in_use.authorities, &in_use.accepted, &in_use.peers_accepted];
-    for authorities in all {
+    for authorities in [&in_use.authorities, &in_use.accepted, &in_use.peers_accepted] {
         assert_eq!(authorities.len(), 2);
         assert!(authorities.iter().all(|it| !has_ed25519_key(it)));
     }

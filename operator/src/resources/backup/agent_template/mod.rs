@@ -147,8 +147,7 @@ pub(super) fn inherited_annotations(
         MEMBER_ONLY_ANNOTATION_DOMAINS.iter().any(|it| is_of(it))
             || domain.starts_with("container.") && name == ETCD_CONTAINER
     };
-    let all = template.metadata.annotations.iter();
-    all.filter(move |(key, _)| !of_members(key))
+    template.metadata.annotations.iter().filter(move |(key, _)| !of_members(key))
 }
 
 /// Returns the affinity of the restore pod. It keeps the member's constraints, because the volume is provisioned where
@@ -162,8 +161,7 @@ pub(super) fn restore_pod_affinity(
     let mut affinity = template.affinity.clone()?;
     let wants_members = |term: &PodAffinityTerm| {
         let selector = term.label_selector.clone().unwrap_or_default();
-        let selector = Selector::try_from(selector);
-        selector.is_ok_and(|it| it.matches(&member) && !it.matches(own))
+        Selector::try_from(selector).is_ok_and(|it| it.matches(&member) && !it.matches(own))
     };
     if let Some(near) = &mut affinity.pod_affinity
         && let Some(terms) = &mut near.required_during_scheduling_ignored_during_execution
@@ -177,9 +175,8 @@ pub(super) fn restore_pod_affinity(
 pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
     let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
-    let preferred = required.node_selector_terms.iter();
-    let preferred: Vec<_> =
-        preferred.map(|term| json!({"weight": 100, "preference": term})).collect();
+    let terms = required.node_selector_terms.iter();
+    let preferred: Vec<_> = terms.map(|term| json!({"weight": 100, "preference": term})).collect();
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}))
 }
 

@@ -158,8 +158,7 @@ fn member_anti_affinity_does_not_select_backup_pod() {
         }}));
         let pod: Pod = serde_json::from_value(render_backup_pod(&desired, None)).expect("a pod");
         let labels = pod.metadata.labels.clone().unwrap_or_default();
-        let all = [instance, manager, "app.kubernetes.io/name", "example.com/tier"];
-        for key in all {
+        for key in [instance, manager, "app.kubernetes.io/name", "example.com/tier"] {
             assert_eq!(labels.contains_key(key), key != label, "{key}: {term}");
         }
         assert_eq!(cluster_of_backup(&pod).map(String::as_str), Some("demo"));
@@ -203,10 +202,7 @@ fn requests_stay_within_limits_and_fit_snapshot() {
     let least = json!({"cpu": "50m", "memory": "100Mi", "ephemeral-storage": "1100"});
     assert_eq!(small["requests"], least);
     let large = resources(&render_backup_pod(&desired, gibibytes(4)));
-    let limit = |resources: &Value| {
-        let limit = resources["limits"]["ephemeral-storage"].as_str()?;
-        limit.parse::<i64>().ok()
-    };
+    let limit = |it: &Value| it["limits"]["ephemeral-storage"].as_str()?.parse::<i64>().ok();
     assert!(limit(&large) > gibibytes(4), "{large}");
     // The pod's disk usage counts against the combined limits of its containers.
     let pod = render_restore_pod(&desired, gibibytes(4));
