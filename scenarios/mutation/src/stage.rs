@@ -8,6 +8,7 @@ use std::{
     ffi::OsStr,
     fs,
     os::unix::process::ExitStatusExt,
+    panic::resume_unwind,
     process::{Command, Stdio},
     sync::atomic::{AtomicUsize, Ordering},
     thread,
@@ -95,9 +96,7 @@ fn parallel_filter_map<'a, T: Sync, R: Send>(
     let mut results: Vec<_> = thread::scope(|scope| {
         let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(worker)).collect();
         let finished = workers.into_iter().map(|it| it.join());
-        finished
-            .flat_map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
+        finished.flat_map(|it| it.unwrap_or_else(|panic| resume_unwind(panic))).collect()
     });
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().filter_map(|(_, result)| result.transpose()).collect()

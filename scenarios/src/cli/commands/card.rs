@@ -68,13 +68,11 @@ pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, C
     if left == all && ended.is_err() {
         return ended.map(|()| Verdict::Crash);
     }
+    let setting = describe_score_card_setup(options, left);
     if options.json {
-        println!(
-            "{:#}",
-            json!({"setting": describe_score_card_setup(options, left), "cards": cards})
-        );
+        println!("{:#}", json!({"setting": setting, "cards": cards}));
     } else {
-        print!("{}", render_text(&cards, &describe_score_card_setup(options, left)));
+        print!("{}", render_text(&cards, &setting));
     }
     ended?;
     if let Some(signal) = stop_signal::received_stop_signal() {
@@ -112,9 +110,8 @@ fn plan_runs(
         for story in scenarios {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
-            match reduce_to_supported(&adapter, &story.scenario)
-                .map_or_else(|it| Some(it.0), |it| it.essential)
-            {
+            let reduced = reduce_to_supported(&adapter, &story.scenario);
+            match reduced.map_or_else(|it| Some(it.0), |it| it.essential) {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {
                     runs.push(plan_run(options, index, (&story.name, seed), runs.len()))

@@ -25,10 +25,8 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     let counted = reports.iter().map(crate::report::Report::effective_verdict);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nfuzzing for {}:", options.lasting);
-    let role = fuzz::CampaignRole::Shard {
-        folder: options.out.clone(),
-        suite: Some(SuiteResult::from_reports(&reports)),
-    };
+    let suite = Some(SuiteResult::from_reports(&reports));
+    let role = fuzz::CampaignRole::Shard { folder: options.out.clone(), suite };
     let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_summary(&options.out, &page)?;
@@ -37,11 +35,9 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
         println!("FAILED  some scenario files did not pass: see above, before `fuzzing for`");
     }
     println!("the reports are in {}: start with summary.md", options.out.display());
-    match campaign.stopped {
-        Some(signal) if verdict.worse(campaign.verdict) == Verdict::Pass => {
-            Err(CommandError::StoppedBy(signal))
-        }
-        _ => Ok(verdict.worse(campaign.verdict)),
+    match (campaign.stopped, verdict.worse(campaign.verdict)) {
+        (Some(signal), Verdict::Pass) => Err(CommandError::StoppedBy(signal)),
+        (_, worst) => Ok(worst),
     }
 }
 

@@ -60,9 +60,8 @@ impl SoakRun {
         };
         let lines = journal::read_log(folder).map_err(|error| read_error(error.to_string()))?;
         let start = lines.iter().rposition(|line| line["what"] == "begin");
-        let start = start.ok_or_else(|| {
-            read_error("soak.jsonl does not record the start of a soak run".to_owned())
-        })?;
+        let why = "soak.jsonl does not record the start of a soak run";
+        let start = start.ok_or_else(|| read_error(why.to_owned()))?;
         let soak = &lines[start..];
         let last = |of: &[&str]| {
             let mut found = soak.iter().filter(|line| of.iter().any(|what| line["what"] == *what));
@@ -83,10 +82,7 @@ impl SoakRun {
     }
 
     fn format_per_day(&self, pointer: &str) -> String {
-        format!(
-            "{:.1}",
-            self.number_in_last_report(pointer) / self.simulated_days().max(f64::EPSILON)
-        )
+        self.format_divided_by(pointer, self.simulated_days().max(f64::EPSILON))
     }
 
     fn format_divided_by(&self, pointer: &str, of: f64) -> String {

@@ -43,12 +43,8 @@ pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
     let walk = library::find("walk-1-3-5-3-1");
     let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
     let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
-    let mut search = BugSearch {
-        walk: walk.scenario,
-        files,
-        kinds: Fault::one_of_each_kind(),
-        passes: BTreeMap::new(),
-    };
+    let kinds = Fault::one_of_each_kind();
+    let mut search = BugSearch { walk: walk.scenario, files, kinds, passes: BTreeMap::new() };
     let mut scores = Vec::new();
     for bug in chosen {
         let score = search.search_for_bug(bug, options);

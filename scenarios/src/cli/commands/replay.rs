@@ -36,13 +36,11 @@ pub(super) fn replay(options: &ReplayArgs) -> Result<Verdict, CommandError> {
     let reports = run::run_scenarios(&run_options)?;
     let verdict = run::print_json_and_get_verdict(&run_options, &reports)?;
     let now = reports.first().and_then(|run| run.trace_hash.as_deref());
-    match trace_mismatch_message(recorded.trace_hash.as_deref(), now) {
-        Some(difference) => {
-            eprintln!("{difference}");
-            Ok(verdict.worse(Verdict::Nondeterminism))
-        }
-        None => Ok(verdict),
+    if let Some(difference) = trace_mismatch_message(recorded.trace_hash.as_deref(), now) {
+        eprintln!("{difference}");
+        return Ok(verdict.worse(Verdict::Nondeterminism));
     }
+    Ok(verdict)
 }
 
 fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<String> {
@@ -67,9 +65,8 @@ fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
         let words = ["scenarios", "run", what].map(str::to_owned);
         return Ok(RecordedRun { line: reproduce::join(&words), trace_hash: None });
     }
-    find_in_json_report(&text)
-        .or_else(|| find_run_in_text_output(&text))
-        .ok_or_else(|| nothing_to_replay_error(what))
+    let found = find_in_json_report(&text).or_else(|| find_run_in_text_output(&text));
+    found.ok_or_else(|| nothing_to_replay_error(what))
 }
 
 fn nothing_to_replay_error(what: &str) -> CommandError {

@@ -31,10 +31,8 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let planted = resolve_planted_bug(options.planted, &entry)?;
     let failed = run_with_planted_bug(&entry.scenario, seed, planted);
     if failed.passed() {
-        return Err(bad_input(format!(
-            "nothing to shrink: {} passes with seed {seed}",
-            entry.name
-        )));
+        let why = format!("nothing to shrink: {} passes with seed {seed}", entry.name);
+        return Err(bad_input(why));
     }
     eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
     eprintln!("shrinking for at most {}", options.lasting);
@@ -58,9 +56,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let smallest =
         smallest.map_err(|why| failed_to_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
-        0 => {
-            eprintln!("cannot shrink: with any line removed, even a correct operator could fail")
-        }
+        0 => eprintln!("cannot shrink: with any line removed, even a correct operator could fail"),
         tried => eprintln!("smallest failing scenario found in {tried} attempts"),
     }
     match &options.out {

@@ -64,12 +64,11 @@ impl<'a> Campaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
     pub(super) fn new(options: &'a FuzzArgs, role: CampaignRole) -> Result<Self, CommandError> {
         let (began, generator) = (real_monotonic_time(), ScenarioGenerator::new(options)?);
+        let targets = situations::coverage_targets(&generator.kinds);
         let campaign = Self {
             options,
             role,
-            tally: CampaignStats::with_coverage_targets(situations::coverage_targets(
-                &generator.kinds,
-            )),
+            tally: CampaignStats::with_coverage_targets(targets),
             generator,
             found: Vec::new(),
             texts: BTreeMap::new(),
@@ -279,9 +278,8 @@ impl<'a> Campaign<'a> {
     pub(super) fn show_progress(&mut self, line: &str) {
         self.progress.show(line);
         let now = real_monotonic_time();
-        if !self.progress.is_visible()
-            && (now - self.last_logged).as_secs() >= self.options.tell_every_s
-        {
+        let is_due = || (now - self.last_logged).as_secs() >= self.options.tell_every_s;
+        if !self.progress.is_visible() && is_due() {
             self.last_logged = now;
             eprintln!("{line}");
         }

@@ -24,9 +24,8 @@ impl Campaign<'_> {
             results.push(result);
             true
         };
-        self.worker_pool()
-            .run(tasks, || stop_signal::received_stop_signal().is_some(), collect)
-            .map_err(worker_spawn_error)?;
+        let is_stopped = || stop_signal::received_stop_signal().is_some();
+        self.worker_pool().run(tasks, is_stopped, collect).map_err(worker_spawn_error)?;
         results.sort_by_key(|result| result.tag);
         let (shard, mut failures) = (self.options.shard, Vec::new());
         for result in results {

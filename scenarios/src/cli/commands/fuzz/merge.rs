@@ -30,10 +30,8 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     let shards = ShardResults::read(&options.folders, &current_build_id()?);
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
     let Some(first) = shards.first_result() else {
-        return Err(bad_input(format!(
-            "there is no result to merge:\n  {}",
-            problems.join("\n  ")
-        )));
+        let problems = problems.join("\n  ");
+        return Err(bad_input(format!("there is no result to merge:\n  {}", problems)));
     };
     let (fuzz, count) = (fuzz_options_for_merge(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();
@@ -51,10 +49,8 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     write_reports(&campaign, &options.out)?;
     campaign.shrink_failures()?;
     write_reports(&campaign, &options.out)?;
-    ci::publish_summary(
-        &options.out,
-        &summary::render_campaign_markdown(&campaign.to_campaign_result()),
-    )?;
+    let page = summary::render_campaign_markdown(&campaign.to_campaign_result());
+    ci::publish_summary(&options.out, &page)?;
     eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
     campaign.finish()?.to_command_result()
 }

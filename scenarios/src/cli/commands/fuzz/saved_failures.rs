@@ -34,9 +34,8 @@ pub(super) struct KnownFailureFile {
 
 /// Returns the scenario files in `folder` that a campaign skips because they were renamed or cannot be parsed.
 pub(in crate::cli::commands) fn skipped_scenario_files(folder: &Path) -> BTreeSet<PathBuf> {
-    scenario_files_in(folder)
-        .filter(|path| seed_from_file_name(path).is_none() || read_scenario(path).is_none())
-        .collect()
+    let is_loaded = |it: &Path| seed_from_file_name(it).is_some() && read_scenario(it).is_some();
+    scenario_files_in(folder).filter(|path| !is_loaded(path)).collect()
 }
 
 fn scenario_files_in(folder: &Path) -> impl Iterator<Item = PathBuf> {
@@ -97,9 +96,6 @@ impl SavedFailures {
 }
 
 fn saved_scenario_task(seed: u64, scenario: &Scenario) -> WorkerTask {
-    WorkerTask {
-        scenario: Some(scenario.to_string()),
-        is_remembered: true,
-        ..WorkerTask::from_seed(seed)
-    }
+    let scenario = Some(scenario.to_string());
+    WorkerTask { scenario, is_remembered: true, ..WorkerTask::from_seed(seed) }
 }

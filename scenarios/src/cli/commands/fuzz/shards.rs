@@ -105,23 +105,22 @@ impl ShardResults {
     }
 
     fn check_completeness(&mut self) {
+        use ShardState::{
+            Finished, NothingTested, Running, StoppedAtFirstFailure, StoppedBySignal,
+        };
         let count = self.first_result().map_or(0, |result| result.shards);
         let mut previous = 0;
         for (&number, (_, result)) in &self.results {
             self.problems.extend(missing_shards_error(previous, number - 1, count));
             previous = number;
             let why = match result.state {
-                ShardState::Finished => continue,
-                ShardState::Running => {
-                    "it was killed or is still running; let it run to completion"
-                }
-                ShardState::StoppedBySignal => "a signal stopped it; run it again",
-                ShardState::StoppedAtFirstFailure => {
+                Finished => continue,
+                Running => "it was killed or is still running; let it run to completion",
+                StoppedBySignal => "a signal stopped it; run it again",
+                StoppedAtFirstFailure => {
                     "it stopped at its first failure; run it with --keep-going"
                 }
-                ShardState::NothingTested => {
-                    "no run finished within the time limit; increase --for"
-                }
+                NothingTested => "no run finished within the time limit; increase --for",
             };
             self.problems.push(ShardError::Incomplete { shard: format!("{number}/{count}"), why });
         }
@@ -215,10 +214,8 @@ mod tests {
         let other = problems_with(&[to_json(&other)]);
         assert!(matches!(other[..], [ShardError::OtherBuild { .. }, ShardError::Missing(_)]));
         let options = vec!["--seed=9".to_owned()];
-        for other in [
-            ShardResult { options, ..shard_result(2) },
-            ShardResult { shards: 3, ..shard_result(2) },
-        ] {
+        let other_options = ShardResult { options, ..shard_result(2) };
+        for other in [other_options, ShardResult { shards: 3, ..shard_result(2) }] {
             let other = problems_with(&[to_json(&other)]);
             assert!(matches!(other[..], [OtherCampaign { .. }, Missing(_)]));
         }
