@@ -56,10 +56,8 @@ fn build_claim(
 fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;
-    let source = PersistentVolumeClaimVolumeSource {
-        claim_name: identity.pvc_name(ordinal),
-        read_only: None,
-    };
+    let claim_name = identity.pvc_name(ordinal);
+    let source = PersistentVolumeClaimVolumeSource { claim_name, read_only: None };
     spec.volumes.get_or_insert_default().push(Volume {
         name: identity.volume_name(),
         persistent_volume_claim: Some(source),
@@ -115,10 +113,9 @@ mod tests {
         let server = tower::service_fn(move |request: Request<Body>| async move {
             let pod = request.into_body().collect().await.expect("a pod").to_bytes();
             let pod = serde_json::from_slice(&pod).expect("JSON");
-            let answer = rule(&pod).map(|(code, message)| {
-                let answer = json!({"status": "Failure", "code": code, "message": message});
-                (code, answer)
-            });
+            let failure =
+                |code, message| json!({"status": "Failure", "code": code, "message": message});
+            let answer = rule(&pod).map(|(code, message)| (code, failure(code, message)));
             let (code, answer) = answer.unwrap_or((201, pod));
             let mut response = Response::new(Body::from(answer.to_string().into_bytes()));
             *response.status_mut() = StatusCode::from_u16(code).expect("a code");

@@ -117,15 +117,13 @@ impl ObjectCaches {
         let left = live.left.iter().map(|(o, it)| (*o, views::leftover_claim_view(it, identity)));
         let (set, config) = (live.stateful_set.as_ref(), live.config_map.as_ref());
         let config = config.filter(|config| views::is_owned_by_cluster(*config, identity));
+        let newest = earlier.next();
+        let get_pod = |name: &str| get_cached_arc(&self.pods, name, &identity.namespace);
         let observed = Observed {
-            earlier: earlier
-                .next()
-                .filter(|it| !given && start_empty.map(|it| it.trim()) != Some(&it.uid)),
+            earlier: newest.filter(|it| !given && start_empty.map(|it| it.trim()) != Some(&it.uid)),
             still_earlier: earlier.collect(),
             pods: self.member_pods(identity),
-            seeds: seed_views(identity, |name| {
-                get_cached_arc(&self.pods, name, &identity.namespace)
-            }),
+            seeds: seed_views(identity, get_pod),
             claims: seen(&live.claims),
             left: left.collect(),
             stateful_set: set.map(|set| views::stateful_set_view(set, identity)),
@@ -195,15 +193,14 @@ impl ObjectCaches {
         });
         let (claims, left) =
             claims.partition(|(_, claim)| !belongs_to_other_cluster(claim, identity));
+        let names = [identity.peer_service_name(), identity.client_service_name()];
+        let services = names.into_iter().filter_map(|name| {
+            Some((name.clone(), get_cached_clone(&self.services, &name, namespace)?))
+        });
         LiveObjects {
             config_map: get_cached_clone(&self.config_maps, &identity.config_map_name(), namespace),
             stateful_set,
-            services: [identity.peer_service_name(), identity.client_service_name()]
-                .into_iter()
-                .filter_map(|name| {
-                    Some((name.clone(), get_cached_clone(&self.services, &name, namespace)?))
-                })
-                .collect(),
+            services: services.collect(),
             budget: get_cached_clone(&self.budgets, &identity.name, namespace),
             policy: self.network_policy(identity),
             claims,
@@ -269,9 +266,6 @@ impl ObjectCaches {
 
 /// Reads the StatefulSet and ConfigMap from the API server if the cluster is bootstrapped but `live` has neither.
 /// Returns `live` with those objects added.
-///
-/// # Errors
-/// If an API request fails.
 pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,
@@ -297,13 +291,10 @@ where
     get_cached_arc(store, name, namespace).map(Arc::unwrap_or_clone)
 }
 
-fn get_cached_arc<K>(
+fn get_cached_arc<K: NamespacedResource + Send + Sync + 'static>(
     store: &Store<CompressedObject<K>>,
     name: &str,
     namespace: &str,
-) -> Option<Arc<K>>
-where
-    K: NamespacedResource + Send + Sync + 'static,
-{
+) -> Option<Arc<K>> {
     store.get(&ObjectRef::new(name).within(namespace)).map(|found| found.unpack_cached())
 }

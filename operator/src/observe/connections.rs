@@ -272,11 +272,8 @@ mod tests {
     }
 
     fn test_pod(number: usize) -> PodView {
-        PodView {
-            uid: format!("pod {number}"),
-            ip: Some("127.0.0.1".to_owned()),
-            ..PodView::default()
-        }
+        let ip = Some("127.0.0.1".to_owned());
+        PodView { uid: format!("pod {number}"), ip, ..PodView::default() }
     }
 
     fn tls_client() -> TlsClient {

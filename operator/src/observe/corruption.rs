@@ -14,7 +14,7 @@ pub use crate::memory::CorruptionVerdict;
 use crate::{
     backend::Dial,
     cluster::quorum::quorum_size,
-    etcd::{MemberClient, MemberStatusResponse},
+    etcd::{KvHash, MemberClient, MemberStatusResponse},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,13 +73,9 @@ async fn read_keyspace_hash(member: &MemberClient) -> Option<KeyspaceHash> {
     // Revision 0 means the current one. If asked for exactly the compact revision, etcd would use the previous
     // compaction.
     let now = 0;
-    let hash = member.hash(now).await.ok()?;
+    let KvHash { compact_revision, hash, .. } = member.hash(now).await.ok()?;
     let is_same = member.linearizable_revision().await.ok()? == revision;
-    is_same.then_some(KeyspaceHash {
-        revision,
-        compact_revision: hash.compact_revision,
-        hash: hash.hash,
-    })
+    is_same.then_some(KeyspaceHash { revision, compact_revision, hash })
 }
 
 fn find_corrupt_members(voters: &[u64], found: &[(u64, KeyspaceHash)]) -> CorruptionVerdict {
@@ -106,10 +102,8 @@ mod tests {
         let voters: Vec<u64> = (1..).take(hashes.len()).collect();
         let found = voters.iter().copied().zip(hashes);
         let found = found.filter(|(_, (hash, _))| *hash != 0);
-        let found = found.map(|(id, (hash, compact_revision))| {
-            let contents =
-                KeyspaceHash { revision: 9, compact_revision: *compact_revision, hash: *hash };
-            (id, contents)
+        let found = found.map(|(id, &(hash, compact_revision))| {
+            (id, KeyspaceHash { revision: 9, compact_revision, hash })
         });
         find_corrupt_members(&voters, &found.collect::<Vec<_>>())
     }

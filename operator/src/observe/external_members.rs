@@ -253,11 +253,8 @@ async fn fetch_member_details(
                 let serves_metrics = page.is_some();
                 let counted = page.and_then(|page| parse_metric(&page, QUOTA_METRIC));
                 let counted = counted.and_then(|it| i64::try_from(it).ok());
-                return Ok(JoinTargetMember {
-                    report,
-                    quota: reported.or(counted),
-                    serves_metrics,
-                });
+                let quota = reported.or(counted);
+                return Ok(JoinTargetMember { report, quota, serves_metrics });
             }
             Ok(Err(error)) => why = format!("{url}: {error}"),
             Err(_) => why = format!("{url}: request timed out"),
@@ -351,11 +348,8 @@ mod tests {
 
     #[test]
     fn an_external_majority_without_endpoints_shows_a_pruned_status() {
-        let identity = ClusterIdentity {
-            namespace: "default".to_owned(),
-            uid: "5f3e1c00-1111".to_owned(),
-            ..ClusterIdentity::example()
-        };
+        let (namespace, uid) = ("default".to_owned(), "5f3e1c00-1111".to_owned());
+        let identity = ClusterIdentity { namespace, uid, ..ClusterIdentity::example() };
         let is_pruned = |names: &[&str], endpoints: &[String]| {
             let mut observed = Observed::default();
             observed.status.members.extend(names.iter().map(|name| MemberStatus {

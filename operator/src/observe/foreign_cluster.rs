@@ -59,9 +59,8 @@ fn discard_reports_where(
 /// TLS, the operator cannot query it, and this port conflict is the only evidence of it.
 pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
-    exit.message
-        .contains("bind: address already in use")
-        .then(|| format!("etcd failed to listen: address already in use; {FREE_PORTS_HINT}"))
+    let is_in_use = exit.message.contains("bind: address already in use");
+    is_in_use.then(|| format!("etcd failed to listen: address already in use; {FREE_PORTS_HINT}"))
 }
 
 #[cfg(test)]
@@ -87,11 +86,8 @@ mod tests {
     fn exited_pod(message: &str) -> PodView {
         let exit =
             ContainerExit { code: 1, message: message.to_owned(), ..ContainerExit::default() };
-        PodView {
-            last_exit: Some(exit),
-            trouble: Some("CrashLoopBackOff".into()),
-            ..PodView::default()
-        }
+        let trouble = Some("CrashLoopBackOff".into());
+        PodView { last_exit: Some(exit), trouble, ..PodView::default() }
     }
 
     /// Whether the answer of pod 0 is discarded, if it is the only member of cluster 0xc and has this peer URL.
@@ -136,9 +132,8 @@ mod tests {
             };
             observed.status.cluster_id = Some("c".into());
             discard_reports_of_exited_pods(&mut observed);
-            assert!(
-                observed.report_by_ordinal(0).is_some() && observed.report_by_ordinal(1).is_none()
-            );
+            assert!(observed.report_by_ordinal(0).is_some());
+            assert!(observed.report_by_ordinal(1).is_none());
         }
     }
 

@@ -67,8 +67,10 @@ impl KubernetesObserver<'_> {
         observed.others = ExternalMembers::from_cluster(self.cluster, observed);
         observed.proves = self.cluster.annotations().get(DRILL_ANNOTATION).cloned();
         observed.is_backed_up = self.stores.is_backup_running(identity);
+        let Self { cluster, desired, has_image, .. } = *self;
+        let resolver = RestoreResolver { kube, stores, cluster, desired, has_image };
         (observed.restore, observed.restore_request) =
-            self.restore_resolver().observe_requested_restore(observed, now).await;
+            resolver.observe_requested_restore(observed, now).await;
         if observed.restore.is_none() {
             let name = restore_pod_name(identity);
             observed.unwanted_restore = self.stores.agent_pod(&name, identity);
@@ -99,16 +101,6 @@ impl KubernetesObserver<'_> {
         observe_volume_reachability(kube, observed).await;
         forget_deleted_volumes(kube, &mut observed.status.kept_volumes).await;
         Ok(is_admitted)
-    }
-
-    fn restore_resolver(&self) -> RestoreResolver<'_> {
-        RestoreResolver {
-            kube: &self.backend.kube,
-            stores: self.stores,
-            cluster: self.cluster,
-            desired: self.desired,
-            has_image: self.has_image,
-        }
     }
 
     /// Creates one of the long-missing pods as a dry run, and returns whether the API server admits it. A rejection is
@@ -215,9 +207,7 @@ fn missing_seed_pods(
 
 /// Whether any member has been a learner for at least `timeout`. The planner removes such a learner if it is stuck.
 fn has_overdue_learner(observed: &Observed, timeout: SignedDuration, now: Timestamp) -> bool {
-    let mut members = observed.status.members.iter();
-    members.any(|member| {
-        let since = member.learner_since.as_ref();
-        since.is_some_and(|since| now.duration_since(since.0) >= timeout)
-    })
+    let members = observed.status.members.iter();
+    let mut learner_times = members.filter_map(|member| member.learner_since.as_ref());
+    learner_times.any(|since| now.duration_since(since.0) >= timeout)
 }

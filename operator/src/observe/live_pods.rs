@@ -12,9 +12,6 @@ use super::{PodView, views};
 use crate::cluster::identity::ClusterIdentity;
 
 /// Lists the member pods from the API server, by ordinal.
-///
-/// # Errors
-/// Fails if the list request fails.
 pub async fn list_live_pods(
     kube: &Client,
     identity: &ClusterIdentity,

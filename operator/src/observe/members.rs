@@ -32,14 +32,11 @@ pub async fn observe_etcd_members(
         seeds::probe_data_dirs(&mut observed.seeds, dial).await;
     }
     observed.status.guest |= external_members::is_join_flag_pruned_by_old_crd(identity, &observed);
+    let (urls, expected) =
+        (&observed.others.urls, observed.recorded_external_members(identity).count());
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
-        external_members::fetch_external_statuses(
-            &observed.others.urls,
-            observed.recorded_external_members(identity).count(),
-            dial,
-            connections
-        ),
+        external_members::fetch_external_statuses(urls, expected, dial, connections),
     );
     let locked = record_reports(&mut observed, reports);
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
@@ -224,9 +221,7 @@ async fn fetch_membership(
             Err(error) => Err(StatusError::Failed(error)),
         };
         match answer {
-            Ok(members) => {
-                return Membership::Known { cluster_id: report.cluster_id, members };
-            }
+            Ok(members) => return Membership::Known { cluster_id: report.cluster_id, members },
             Err(StatusError::LoginRequired) => return Membership::Withheld,
             Err(error) => why = error.to_string(),
         }

@@ -411,12 +411,10 @@ impl Observed {
     #[must_use]
     pub fn responding_voters(&self) -> Vec<(&PodView, &MemberStatusResponse)> {
         let leader = self.leader();
-        let mut voters: Vec<_> = self
-            .reports
-            .iter()
-            .filter_map(|(ordinal, report)| Some((self.pods.get(ordinal)?, report.as_ref().ok()?)))
-            .filter(|(_, report)| !report.learner)
-            .collect();
+        let reports = self.reports.iter();
+        let responding =
+            reports.filter_map(|(ordinal, it)| Some((self.pods.get(ordinal)?, it.as_ref().ok()?)));
+        let mut voters: Vec<_> = responding.filter(|(_, report)| !report.learner).collect();
         voters.sort_by_key(|(_, report)| Some(report.member_id) != leader);
         voters
     }
@@ -466,14 +464,12 @@ impl Observed {
         let Some(pod) = self.pods.get(&ordinal) else {
             let (mut unowned, suffix) = (self.strangers.iter(), format!("-{ordinal}"));
             let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
-            return match in_the_way {
-                Some(it) => {
+            return match (in_the_way, self.refused_pods.get(&ordinal)) {
+                (Some(it), _) => {
                     format!("a pod named {} already exists and belongs to {}", it.name, it.owner)
                 }
-                None => match self.refused_pods.get(&ordinal) {
-                    Some(why) => format!("Kubernetes rejected its pod: {why}"),
-                    None => "it has no pod".to_owned(),
-                },
+                (None, Some(why)) => format!("Kubernetes rejected its pod: {why}"),
+                (None, None) => "it has no pod".to_owned(),
             };
         };
         if pod.terminating {
@@ -515,9 +511,7 @@ impl Observed {
     /// Returns the ID of the leader reported in the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
-        self.all_reports()
-            .filter_map(|report| Some((report.term, report.leader?)))
-            .max_by_key(|(term, _)| *term)
-            .map(|(_, leader)| leader)
+        let leaders = self.all_reports().filter_map(|report| Some((report.term, report.leader?)));
+        leaders.max_by_key(|(term, _)| *term).map(|(_, leader)| leader)
     }
 }

@@ -59,10 +59,8 @@ impl ObjectCompressor {
     ) -> CompressedObject<K> {
         let text = serde_json::to_vec(object).expect("Kubernetes objects serialize to JSON");
         let common = self.common.get_or_init(|| {
-            Arc::new(SharedCompressorState {
-                example: text.as_slice().into(),
-                unpacked: Mutex::default(),
-            })
+            let example = text.as_slice().into();
+            Arc::new(SharedCompressorState { example, unpacked: Mutex::default() })
         });
         CompressedObject {
             name: object.name_any().into(),
@@ -88,10 +86,8 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObj
     /// Never: the JSON was serialized from the same type.
     #[must_use]
     pub fn unpack(&self) -> K {
-        let text = lz4_flex::block::decompress_size_prepended_with_dict(
-            &self.packed,
-            &self.common.example,
-        );
+        let dictionary = &self.common.example;
+        let text = lz4_flex::block::decompress_size_prepended_with_dict(&self.packed, dictionary);
         let object = text.map(|text| serde_json::from_slice(&text));
         let object = object.expect("packed data decompresses");
         object.expect("packed JSON deserializes")

@@ -95,11 +95,8 @@ mod tests {
     use super::*;
 
     fn counts_as_retained(spec: Value, phase: &str) -> bool {
-        let identity = ClusterIdentity {
-            namespace: "default".to_owned(),
-            uid: "now".to_owned(),
-            ..ClusterIdentity::example()
-        };
+        let (namespace, uid) = ("default".to_owned(), "now".to_owned());
+        let identity = ClusterIdentity { namespace, uid, ..ClusterIdentity::example() };
         let claim = json!({
             "metadata": {"name": "data-before-demo-0", "labels": {CLUSTER_UID_LABEL: "before"}},
             "spec": spec,

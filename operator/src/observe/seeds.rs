@@ -66,17 +66,15 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
     let view = views::pod_view(pod);
+    let failure = seed_pod_failure_message(pod).or_else(|| inputs.is_none().then(stripped));
+    let exits = terminated_containers(pod);
     SeedPodView {
         member: pod.annotations().get(SEED_MEMBER_ANNOTATION).and_then(|id| parse_member_id(id)),
         has_data: view.ready,
         pod: view,
         // etcd exits with an error when its pod is deleted.
-        failure: seed_pod_failure_message(pod)
-            .or_else(|| inputs.is_none().then(stripped))
-            .filter(|_| deleted.is_none()),
-        ended: terminated_containers(pod)
-            .filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0))
-            .max(),
+        failure: failure.filter(|_| deleted.is_none()),
+        ended: exits.filter_map(|(_, exit)| Some(exit.finished_at.as_ref()?.0)).max(),
         gone_by: deleted.filter(|_| pod.metadata.deletion_grace_period_seconds != Some(0)),
         inputs,
     }

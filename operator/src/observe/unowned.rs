@@ -102,9 +102,8 @@ pub(crate) fn detect_other_operator(
         return Some(OtherOperatorResources::Members);
     }
     let prefix = OtherOperatorResources::claim_prefix(&cluster.name_any());
-    if cluster.is_bootstrapped()
-        || cluster.annotations().get(START_EMPTY_ANNOTATION) == Some(&prefix)
-    {
+    let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
+    if cluster.is_bootstrapped() || start_empty == Some(&prefix) {
         return None;
     }
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
@@ -128,9 +127,6 @@ pub struct DeletedCluster {
 
 /// Finds all objects whose names conflict with the cluster's. `is_ours` takes `KIND NAME` and returns whether the
 /// operator has just written that object, so that the caches may not have it yet.
-///
-/// # Errors
-/// Fails if an API request fails.
 pub async fn find_unowned_objects(
     kube: &Client,
     desired: &Desired,
@@ -161,20 +157,13 @@ pub async fn find_unowned_objects(
 
 /// Finds pods of other owners that occupy the names of the `missing` member pods, so that the StatefulSet cannot create
 /// those. Tools that restore a namespace leave such pods behind.
-///
-/// # Errors
-/// Fails if an API request fails.
 pub async fn find_unowned_pods(
     kube: &Client,
     identity: &ClusterIdentity,
     missing: &[u32],
 ) -> Result<Vec<UnownedObject>, kube::Error> {
-    find_unowned_pods_named(
-        kube,
-        identity,
-        missing.iter().map(|it| identity.member_name(*it)).collect(),
-    )
-    .await
+    let names = missing.iter().map(|it| identity.member_name(*it)).collect();
+    find_unowned_pods_named(kube, identity, names).await
 }
 
 pub(crate) async fn find_unowned_pods_named(
@@ -187,9 +176,8 @@ pub(crate) async fn find_unowned_pods_named(
         let pods: Api<Pod> = Api::namespaced(kube.clone(), &identity.namespace);
         let pod = pods.get_opt(&name).await?;
         let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
-        found.extend(
-            pod.filter(|pod| !ours(pod)).and_then(|pod| describe_if_unowned(identity, &pod, &name)),
-        );
+        let foreign = pod.filter(|pod| !ours(pod));
+        found.extend(foreign.and_then(|pod| describe_if_unowned(identity, &pod, &name)));
     }
     Ok(found)
 }
@@ -266,8 +254,7 @@ pub(super) fn find_deleted_predecessors(
         match clusters.iter_mut().find(|(name, _)| *name == volumes) {
             Some((_, cluster)) => cluster.claims.push(claim.name_any()),
             None => {
-                let claims = vec![claim.name_any()];
-                clusters.push((volumes, DeletedCluster { uid, claims }));
+                clusters.push((volumes, DeletedCluster { uid, claims: vec![claim.name_any()] }))
             }
         }
     }

@@ -54,12 +54,12 @@ pub(super) fn pod_views<P: Borrow<Pod>>(
 
 pub(super) fn pod_view(pod: &Pod) -> PodView {
     let status = pod.status.as_ref();
-    let container = status
-        .and_then(|status| status.container_statuses.as_ref())
-        .and_then(|statuses| statuses.iter().find(|container| container.name == ETCD_CONTAINER));
+    let statuses = status.and_then(|status| status.container_statuses.as_ref());
+    let container = statuses.and_then(|all| all.iter().find(|it| it.name == ETCD_CONTAINER));
     let state = container.and_then(|container| container.state.as_ref());
     let waiting = state.and_then(waiting_message);
     let unscheduled = status.and_then(unschedulable_message);
+    let mut conditions = status.and_then(|it| it.conditions.as_ref()).into_iter().flatten();
     PodView {
         uid: pod.uid().unwrap_or_default(),
         revision: pod.resource_version().unwrap_or_default(),
@@ -70,16 +70,12 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         trouble: unscheduled.or(waiting),
         ready: container.is_some_and(|container| container.ready),
         withdrawn: readiness_lost_at(status, container),
-        started: state
-            .and_then(|state| state.running.as_ref())
-            .and_then(|running| running.started_at.as_ref())
-            .map(|time| time.0),
+        started: state.and_then(|it| Some(it.running.as_ref()?.started_at.as_ref()?.0)),
         joined: container.is_some_and(|container| container.started == Some(true)),
         resynced: pod.annotations().contains_key(RESYNC_ANNOTATION),
         refreshed: pod.annotations().contains_key(CONFIG_REFRESH_ANNOTATION),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        restarts: container
-            .map_or(0, |container| u32::try_from(container.restart_count).unwrap_or(0)),
+        restarts: container.map_or(0, |it| u32::try_from(it.restart_count).unwrap_or(0)),
         last_exit: container.and_then(last_exit),
         template: pod.annotations().get(TEMPLATE_HASH_ANNOTATION).cloned(),
         image: etcd_image(pod.spec.as_ref()),
@@ -88,9 +84,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         peers: tls::parse_peer_listeners(pod.annotations().get(tls::PEER_LISTENERS_ANNOTATION)),
         accepted: pod.annotations().get(tls::CA_BUNDLE_ANNOTATION).cloned(),
         misconfigured: false,
-        is_served: status
-            .and_then(|it| it.conditions.as_ref())
-            .is_some_and(|all| all.iter().any(|it| it.type_ == "Ready" && it.status == "True")),
+        is_served: conditions.any(|it| it.type_ == "Ready" && it.status == "True"),
         restart_asked: pod.annotations().contains_key(RESTART_ANNOTATION),
     }
 }
@@ -148,6 +142,7 @@ fn last_exit(container: &ContainerStatus) -> Option<ContainerExit> {
 }
 
 pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdentity) -> ClaimView {
+    use VolumeReachability::{Gone, Unknown};
     let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
     ClaimView {
         uid: claim.uid().unwrap_or_default(),
@@ -160,11 +155,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         volume: claim.spec.as_ref().and_then(|it| it.volume_name.clone()),
         class: claim.spec.as_ref().and_then(|it| it.storage_class_name.clone()),
         // `Lost` means that the PVC's volume no longer exists.
-        home: if phase == Some("Lost") {
-            VolumeReachability::Gone
-        } else {
-            VolumeReachability::Unknown
-        },
+        home: if phase == Some("Lost") { Gone } else { Unknown },
         owned: is_owned_by_cluster(claim, identity),
         restored: claim.annotations().get(RESTORED_ANNOTATION).cloned(),
         replaces: claim.annotations().get(REPLACES_CLUSTER_ANNOTATION).cloned(),
@@ -214,22 +205,18 @@ pub(crate) fn is_owned_by(object: &impl Resource, uid: &str) -> bool {
 pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -> StatefulSetView {
     let spec = set.spec.as_ref();
     let replicas = spec.and_then(|spec| spec.replicas).unwrap_or(1);
-    let template = spec.and_then(|spec| spec.template.metadata.as_ref());
+    let annotations = spec.and_then(|spec| spec.template.metadata.as_ref()?.annotations.as_ref());
     let seen = set.status.as_ref().and_then(|status| status.observed_generation);
     StatefulSetView {
         uid: set.uid().unwrap_or_default(),
         revision: set.resource_version().unwrap_or_default(),
         replicas: u32::try_from(replicas).unwrap_or(0),
         terminating: set.metadata.deletion_timestamp.is_some(),
-        template: template.and_then(|metadata| {
-            metadata.annotations.as_ref()?.get(TEMPLATE_HASH_ANNOTATION).cloned()
-        }),
+        template: annotations.and_then(|all| all.get(TEMPLATE_HASH_ANNOTATION).cloned()),
         image: etcd_image(spec.and_then(|spec| spec.template.spec.as_ref())),
         up_to_date: seen >= set.metadata.generation,
         owned: is_owned_by_cluster(set, identity),
         rendering: rendering::rendering_version(set),
-        asks_for_restarts: template.is_some_and(|metadata| {
-            metadata.annotations.as_ref().is_some_and(|all| all.contains_key(RESTART_ANNOTATION))
-        }),
+        asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
     }
 }

@@ -57,11 +57,8 @@ pub async fn lookup_volume_reachability(kube: &Client, volume: &str) -> VolumeRe
         Ok(None) => return VolumeReachability::Gone,
         Err(_) => return VolumeReachability::Unknown,
     };
-    let terms = volume
-        .spec
-        .and_then(|spec| spec.node_affinity?.required)
-        .map(|required| required.node_selector_terms)
-        .unwrap_or_default();
+    let required = volume.spec.and_then(|spec| spec.node_affinity?.required);
+    let terms = required.map(|required| required.node_selector_terms).unwrap_or_default();
     if terms.is_empty() {
         return VolumeReachability::There;
     }

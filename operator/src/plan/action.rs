@@ -245,21 +245,20 @@ impl fmt::Display for RestartReason {
 
 impl Action {
     fn fmt_maintenance_action(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        use Action::*;
         match self {
-            Self::DisarmAlarm { id: 0 } => {
+            DisarmAlarm { id: 0 } => {
                 f.write_str("disarm the CORRUPT alarm, since all members have the same data")
             }
-            Self::DisarmAlarm { id } => {
+            DisarmAlarm { id } => {
                 write!(f, "disarm the CORRUPT alarm of {id:x}, whose cause is gone")
             }
-            Self::Defragment { ordinal, .. } => {
-                write!(f, "defragment the database of member {ordinal}")
-            }
-            Self::EnableDowngrade { to } => {
+            Defragment { ordinal, .. } => write!(f, "defragment the database of member {ordinal}"),
+            EnableDowngrade { to } => {
                 write!(f, "enable the downgrade to etcd {}.{}", to.major, to.minor)
             }
-            Self::CancelDowngrade => f.write_str("cancel the etcd downgrade"),
-            Self::DisarmSpaceAlarm { id } => {
+            CancelDowngrade => f.write_str("cancel the etcd downgrade"),
+            DisarmSpaceAlarm { id } => {
                 write!(
                     f,
                     "disarm the NOSPACE alarm of {id:x}: the database is below its quota again"

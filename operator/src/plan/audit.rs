@@ -167,13 +167,11 @@ fn check_replicas_cover_members(
 
 /// Whether an in-place restore is requested for this cluster and its pre-restore backup is done.
 fn is_pre_restore_backup_done(observed: &Observed) -> bool {
-    let view = observed.restore.as_ref();
-    view.is_some_and(|view| {
-        let replaces = view.source.as_ref().ok().and_then(|it| it.replaces.as_ref());
-        replaces.is_some()
-            && replaces == observed.status.cluster_id.as_ref()
-            && view.first == PreRestoreBackup::Done
-    })
+    let Some(view) = &observed.restore else { return false };
+    let replaces = view.source.as_ref().ok().and_then(|it| it.replaces.as_ref());
+    replaces.is_some()
+        && replaces == observed.status.cluster_id.as_ref()
+        && view.first == PreRestoreBackup::Done
 }
 
 /// Checks that the plan gives a member only a peer URL on which its pod already listens. A pod that is not running is
@@ -190,12 +188,8 @@ fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding>
 }
 
 fn check_claim_deletion(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<AuditFinding> {
-    match plan.action {
-        Some(Action::DeleteClaim { ordinal, .. }) if ordinals.contains(&ordinal) => {
-            Some(AuditFinding::MembersVolume(ordinal))
-        }
-        _ => None,
-    }
+    let Some(Action::DeleteClaim { ordinal, .. }) = plan.action else { return None };
+    ordinals.contains(&ordinal).then_some(AuditFinding::MembersVolume(ordinal))
 }
 
 fn sees_leader(observed: &Observed, id: u64) -> bool {
@@ -265,15 +259,14 @@ fn check_force_new_cluster(
     let (all, lead) = count_all_and_healthy_voters(observed, ids);
     let next = observed.status.recoveries + observed.status.unused_approvals + 1;
     let approval = observed.status.cluster_id.as_ref().map(|id| format!("{id}/{next}"));
+    let is_approved = approval.is_some() && desired.recovery_token == approval;
     if observed.membership.members().is_some() {
         Some(AuditFinding::Forced("while the cluster has quorum"))
     } else if !is_force_new_cluster_set(observed) && 2 * lead > all {
         Some(AuditFinding::Forced("while most members see a leader"))
     } else if files.len() != 1 {
         Some(AuditFinding::Forced("for several members at once"))
-    } else if !is_force_new_cluster_set(observed)
-        && (approval.is_none() || desired.recovery_token != approval)
-    {
+    } else if !is_force_new_cluster_set(observed) && !is_approved {
         Some(AuditFinding::Forced("without the user's approval"))
     } else {
         None
@@ -281,10 +274,8 @@ fn check_force_new_cluster(
 }
 
 fn check_data_loss_evidence(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
-    let Some(Action::RemoveMember { ordinal, id, why: RemovalReason::DataLost(_) }) = plan.action
-    else {
-        return None;
-    };
+    let Some(Action::RemoveMember { ordinal, id, why }) = plan.action else { return None };
+    let RemovalReason::DataLost(_) = why else { return None };
     observed.report_by_id(id)?;
     (!observed.corruption.is_member_corrupt(id) && has_original_pvc(observed, ordinal, id))
         .then_some(AuditFinding::Unproven(id))
@@ -304,12 +295,8 @@ fn check_enough_data_copies(
     observed: &Observed,
     plan: &Plan,
 ) -> Option<AuditFinding> {
-    let Some(Action::RemoveMember {
-        id, why: RemovalReason::DataLost(DataLoss::VolumeGoing), ..
-    }) = plan.action
-    else {
-        return None;
-    };
+    let Some(Action::RemoveMember { id, why, .. }) = plan.action else { return None };
+    let RemovalReason::DataLost(DataLoss::VolumeGoing) = why else { return None };
     observed.report_by_id(id).filter(|leaving| !leaving.learner)?;
     let members = observed.membership.members()?.iter();
     let voters = members.filter(|member| !member.learner && member.id != id);
@@ -407,14 +394,8 @@ fn check_restart_keeps_quorum(
 
 /// Reports a rolling restart of a healthy voter if that voter is the leader, or if a learner is still joining.
 fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<AuditFinding> {
-    let Some(Action::RestartPod {
-        ordinal,
-        why: RestartReason::Outdated | RestartReason::Requested,
-        ..
-    }) = plan.action
-    else {
-        return None;
-    };
+    let Some(Action::RestartPod { ordinal, why, .. }) = plan.action else { return None };
+    let (RestartReason::Outdated | RestartReason::Requested) = why else { return None };
     let report = observed.report_by_ordinal(ordinal)?;
     let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
     let is_healthy = report.leader.is_some() && report.errors.is_empty();
@@ -433,11 +414,8 @@ fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option
 }
 
 fn check_removal(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
-    let (Some(Action::RemoveMember { id, .. }) | Some(Action::RemoveOther { id, .. })) =
-        plan.action
-    else {
-        return None;
-    };
+    use Action::{RemoveMember, RemoveOther};
+    let Some(RemoveMember { id, .. } | RemoveOther { id, .. }) = plan.action else { return None };
     let members = observed.membership.members()?;
     let removed_votes = members.iter().any(|member| member.id == id && !member.learner);
     let rest = members.iter().filter(|member| !member.learner && member.id != id);

@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use crate::{
     agent::protocol::{EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD},
     api::{BACKED_UP, ContinuousStatus, EtcdClusterStatus},
+    observe::views::unschedulable_message,
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
@@ -54,16 +55,14 @@ impl LogArchiverPodView {
         });
         let ended = own.and_then(last_termination).filter(|_| !is_storing && !was_ready);
         let wants_backup = ended.filter(|it| it.exit_code == i32::from(EXIT_NEEDS_BACKUP));
+        let why = ended.and_then(|it| it.message.clone());
         Self {
             uid: pod.uid().unwrap_or_default(),
             gone_by,
             ip: status.pod_ip.clone().filter(|_| running.is_some()),
             made_from: pod.annotations().get(ARCHIVER_POD_HASH_ANNOTATION).cloned(),
             silent_since: gone_by.or(changed.map(|it| it.0)).or(created).filter(|_| !is_storing),
-            why: ended
-                .and_then(|it| it.message.clone())
-                .or_else(|| crate::observe::views::unschedulable_message(&status))
-                .filter(|_| !is_storing),
+            why: why.or_else(|| unschedulable_message(&status)).filter(|_| !is_storing),
             outdated_since: created
                 .filter(|_| ended.is_some_and(|it| it.exit_code == i32::from(EXIT_NEEDS_NEW_POD))),
             is_over: ["Failed", "Succeeded"].map(Some).contains(&status.phase.as_deref()),

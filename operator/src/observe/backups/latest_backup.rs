@@ -141,12 +141,8 @@ impl LatestBackupTracker {
         let mut latest = self.lock().clusters.get(&key)?.clone();
         let own = identity.namespace_name_and_uid();
         if latest.cluster.as_ref().is_some_and(|it| *it != own) {
-            latest = LatestBackup {
-                failing: latest.failing,
-                upgrades: latest.upgrades,
-                deleted: latest.deleted,
-                ..LatestBackup::default()
-            };
+            let LatestBackup { failing, upgrades, deleted, .. } = latest;
+            latest = LatestBackup { failing, upgrades, deleted, ..LatestBackup::default() };
         }
         Some(latest)
     }
@@ -437,10 +433,8 @@ mod tests {
             (None, 210, None),
             (Some(340), 220, Some(220)),
         ] {
-            assert_eq!(
-                known.clamp_backup_request_time(&identity, reported.map(at), at(now)),
-                expected.map(at)
-            );
+            let clamped = known.clamp_backup_request_time(&identity, reported.map(at), at(now));
+            assert_eq!(clamped, expected.map(at));
         }
     }
 }

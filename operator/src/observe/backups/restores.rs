@@ -62,12 +62,8 @@ pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String 
 
 /// Whether an in-place restore has already configured member 0 to start from the restored data.
 pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &Observed) -> bool {
-    let claim = observed.claims.get(&0).filter(|it| !it.terminating);
-    let (Some(replaces), Some(backup)) =
-        (claim.and_then(|it| it.replaces.as_ref()), claim.and_then(|it| it.restored.as_ref()))
-    else {
-        return false;
-    };
+    let Some(claim) = observed.claims.get(&0).filter(|it| !it.terminating) else { return false };
+    let (Some(replaces), Some(backup)) = (&claim.replaces, &claim.restored) else { return false };
     let (_, member) = identity.restored_cluster_and_member_id(backup, Some(replaces));
     let mut files = observed.config.iter().flat_map(|files| files.values());
     observed.status.cluster_id.as_ref() == Some(replaces)
@@ -272,11 +268,8 @@ impl RestoreResolver<'_> {
             return (source.map(|it| self.build_view(it, PreRestoreBackup::Done)), None);
         };
         let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
-        let Some((value, parsed)) =
-            value.and_then(|it| Some((it, parse_restore_annotation(it, id)?)))
-        else {
-            return (None, None);
-        };
+        let parsed = value.and_then(|it| parse_restore_annotation(it, id));
+        let Some((value, parsed)) = value.zip(parsed) else { return (None, None) };
         let outage = parsed.as_ref().ok().and_then(|it| it.outage);
         let mut request =
             RestoreRequest { value: value.clone(), outage, ..RestoreRequest::default() };
@@ -304,16 +297,13 @@ impl RestoreResolver<'_> {
         source: Result<RestoreSource, RestoreSourceError>,
         first: PreRestoreBackup,
     ) -> RestoreView {
+        let is_too_old = self.desired.version < MIN_ETCD_VERSION_FOR_RESTORE;
         let source = match source {
             _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
             // A drill cluster has no watchers, so it needs no revision bump.
-            _ if self.desired.version < MIN_ETCD_VERSION_FOR_RESTORE
-                && !self.is_drill_cluster() =>
-            {
-                Err(format!(
-                    "restoring requires etcd {MIN_ETCD_VERSION_FOR_RESTORE} or later: raise spec.version"
-                ))
-            }
+            _ if is_too_old && !self.is_drill_cluster() => Err(format!(
+                "restoring requires etcd {MIN_ETCD_VERSION_FOR_RESTORE} or later: raise spec.version"
+            )),
             source => source.map_err(RestoreSourceError::into_message),
         };
         RestoreView { source, pod: self.stores.restore_pod_view(&self.desired.identity), first }
@@ -434,9 +424,8 @@ impl RestoreResolver<'_> {
     async fn list_managed_backups(&self) -> Result<Vec<EtcdBackup>, RestoreSourceError> {
         let label = format!("app.kubernetes.io/instance={}", self.desired.identity.name);
         let known = self.backup_api().list(&ListParams::default().labels(&label)).await;
-        Ok(known
-            .map_err(|error| RestoreSourceError::from_api_error("list EtcdBackups", &error))?
-            .items)
+        let known = known.map_err(|it| RestoreSourceError::from_api_error("list EtcdBackups", &it));
+        Ok(known?.items)
     }
 
     async fn pre_restore_backup_state(
@@ -461,6 +450,8 @@ impl RestoreResolver<'_> {
             known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
         let is_of_earlier_request =
             created.is_none_or(|it| since.duration_since(it) > BACKUP_BEFORE_REQUEST_TOLERANCE);
+        let is_retry_due =
+            created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
         Ok(match status.phase {
             BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
                 (PreRestoreBackup::Done, None)
@@ -468,16 +459,10 @@ impl RestoreResolver<'_> {
             BackupPhase::Completed => (missing, None),
             BackupPhase::Failed if is_of_earlier_request => (missing, None),
             // A backup fails permanently one hour after its creation.
-            BackupPhase::Failed
-                if created
-                    .is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY) =>
-            {
-                (missing, None)
-            }
+            BackupPhase::Failed if is_retry_due => (missing, None),
             phase => {
-                let reason = status
-                    .reason
-                    .or(status.message.as_deref().map(legacy_messages::backup_wait_reason));
+                let legacy = status.message.as_deref().map(legacy_messages::backup_wait_reason);
+                let reason = status.reason.or(legacy);
                 let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
                 (PreRestoreBackup::Awaited { name, message: status.message, failed }, reason)
             }
@@ -486,11 +471,8 @@ impl RestoreResolver<'_> {
 
     async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, RestoreSourceError> {
         let namespace = &self.desired.identity.namespace;
-        let found = if is_possible_backup_name(name) {
-            self.backup_api().get_opt(name).await
-        } else {
-            Ok(None)
-        };
+        let is_possible = is_possible_backup_name(name);
+        let found = if is_possible { self.backup_api().get_opt(name).await } else { Ok(None) };
         let found = found.map_err(|error| {
             RestoreSourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
         })?;
@@ -630,24 +612,16 @@ mod tests {
         assert_eq!(parse_restore_annotation(&format!("{ID}/b/anyway"), ID), parsed(true));
         let target =
             ParsedRestoreAnnotation { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
-        assert_eq!(
-            parse_restore_annotation(&format!("{ID}/@2026-12-20T10:03:00Z/anyway"), ID),
-            Some(Ok(target))
-        );
-        let advised = ParsedRestoreAnnotation {
-            backup: "b",
-            anyway: true,
-            outage: "2026-12-20T10:03:00Z".parse().ok(),
-        };
-        assert_eq!(
-            parse_restore_annotation(&format!("{ID}/b/anyway/outage-20261220T100300Z"), ID),
-            Some(Ok(advised))
-        );
+        let value = format!("{ID}/@2026-12-20T10:03:00Z/anyway");
+        assert_eq!(parse_restore_annotation(&value, ID), Some(Ok(target)));
+        let outage = "2026-12-20T10:03:00Z".parse().ok();
+        let advised = ParsedRestoreAnnotation { backup: "b", anyway: true, outage };
+        let value = format!("{ID}/b/anyway/outage-20261220T100300Z");
+        assert_eq!(parse_restore_annotation(&value, ID), Some(Ok(advised)));
         assert_eq!(parse_restore_annotation("48c185c1b7d63837/b", ID), None, "used up");
         for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
-            let message = parse_restore_annotation(wrong, ID)
-                .expect("a result")
-                .expect_err("an invalid value");
+            let result = parse_restore_annotation(wrong, ID).expect("a result");
+            let message = result.expect_err("an invalid value");
             assert!(message.contains(&format!("write {ID}/NAME")), "{message}");
         }
     }

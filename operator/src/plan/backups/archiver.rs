@@ -52,17 +52,12 @@ pub(in crate::plan) fn archiver_task(
     let backups = observed.backups.as_ref().filter(|it| it.options.continuous.is_some())?;
     let may_archive = observed.status.has_started() && !is_restoring;
     let made_from = backups.log.made_from.as_ref();
+    let is_old_enough = |since: Timestamp| now.duration_since(since) >= ARCHIVER_RECREATE_MIN_AGE;
     match &backups.log.follower {
         None => (may_archive && made_from.is_some()).then_some(Task::Follow { pod }),
         Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
         Some(it) if made_from.is_some() && it.made_from.as_ref() != made_from => end(it),
-        Some(it)
-            if it
-                .outdated_since
-                .is_some_and(|it| now.duration_since(it) >= ARCHIVER_RECREATE_MIN_AGE) =>
-        {
-            end(it)
-        }
+        Some(it) if it.outdated_since.is_some_and(is_old_enough) => end(it),
         // The kubelet's back-off lasts up to five minutes, and a busy cluster is too far ahead by then. A running agent
         // finds the backup by itself.
         Some(it) if is_backup_request_fulfilled(backups, it) && it.ip.is_none() => end(it),
@@ -131,10 +126,8 @@ fn may_resume_from_latest(
     requested: Timestamp,
     now: Timestamp,
 ) -> bool {
-    latest.time >= Some(requested)
-        || latest
-            .completed
-            .is_some_and(|it| now.duration_since(it) < archiver_ready_timeout(backups))
+    let is_recent = |it: Timestamp| now.duration_since(it) < archiver_ready_timeout(backups);
+    latest.time >= Some(requested) || latest.completed.is_some_and(is_recent)
 }
 
 /// Whether the log archiver has requested so many full backups in a row that the next one has to wait.
@@ -143,14 +136,12 @@ fn is_full_backup_backing_off(
     latest: &LatestBackup,
     now: Timestamp,
 ) -> bool {
-    let counts = |created: &&Timestamp| {
-        let has_helped = backups
-            .log
-            .stalled_since
-            .is_some_and(|it| it.duration_since(**created) >= BACKOFF_RESET_PERIOD);
-        Some(**created) >= backups.since
-            && now.duration_since(**created) < BACKOFF_LOOKBACK
-            && !has_helped
+    let stalled = backups.log.stalled_since;
+    let counts = |&&created: &&Timestamp| {
+        let has_helped =
+            stalled.is_some_and(|it| it.duration_since(created) >= BACKOFF_RESET_PERIOD);
+        let is_recent = now.duration_since(created) < BACKOFF_LOOKBACK;
+        Some(created) >= backups.since && is_recent && !has_helped
     };
     let in_a_row = latest.for_log.iter().filter(counts).count();
     let Some(doublings) = in_a_row.checked_sub(MAX_IMMEDIATE_BACKUPS) else { return false };

@@ -29,19 +29,17 @@ pub(super) fn backup_tasks(
     // A blocked request that the status cannot record never expires, and must not stop the schedule for good.
     let is_blocked = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     let has_source = observed.restore.as_ref().is_some_and(|it| it.source.is_ok());
-    let is_pinned = is_restoring
-        || has_source
-            && (!is_blocked
-                || super::restore::request::current_restore_request_status(observed).is_some());
+    let is_recorded =
+        || super::restore::request::current_restore_request_status(observed).is_some();
+    let is_pinned = is_restoring || has_source && (!is_blocked || is_recorded());
+    let is_deferred = || must_defer_maintenance(desired, observed, now);
     let all = [
         drill_task(desired, observed, plan, now),
         stop_restore_task(observed),
         discard_restored_data_task(desired, observed),
         pre_restore_backup(desired, observed, plan),
         // A pre-upgrade backup taken now would be stale when the maintenance window opens.
-        backups
-            .filter(|_| !must_defer_maintenance(desired, observed, now))
-            .and_then(pre_upgrade_backup),
+        backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
         archiver::archiver_task(desired, observed, is_restoring, now),
         drill_comparison_task(observed, plan),

@@ -33,10 +33,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
     let found = host.found.as_ref().map_err(Clone::clone);
     let checked = found.and_then(|it| rejection_reason(desired, it).map_or(Ok(it), Err));
     Some(Plan::wait(match checked {
-        Ok(cluster) => Waiting::Joining {
-            cluster: cluster.id,
-            others: comma_separated_names(&cluster.members),
-        },
+        Ok(it) => Waiting::Joining { cluster: it.id, others: comma_separated_names(&it.members) },
         Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
     }))
 }
@@ -51,20 +48,17 @@ fn member_name_or_id(member: &Member) -> String {
 
 fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
     if host.authenticates {
-        return Some(
-            "authentication is enabled there, and the new members have no credentials. Run \
-             `etcdctl auth disable`, and enable it again once the external members have left"
-                .to_owned(),
-        );
+        let why = "authentication is enabled there, and the new members have no credentials. Run \
+                   `etcdctl auth disable`, and enable it again once the external members have left";
+        return Some(why.to_owned());
     }
     if !desired.allows_plaintext() {
         let why = "its clients connect without TLS, which the new members would reject: set \
              spec.tls.mode to Preferred until all clients use TLS";
         return Some(why.to_owned());
     }
-    if (desired.version.major, desired.version.minor) == (3, 5)
-        && desired.version.patch < MIN_JOINABLE_3_5_PATCH
-    {
+    let EtcdVersion { major, minor, patch } = desired.version;
+    if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
         return Some(format!(
             "set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or later: with earlier releases, \
              clients are routed to learners that cannot serve them"
@@ -107,11 +101,9 @@ fn member_join_blocker(
         ));
     }
     if member.learner {
-        return Some(
-            "it is a learner, and etcd allows only one at a time. Promote or remove that learner \
-             first"
-                .to_owned(),
-        );
+        let why = "it is a learner, and etcd allows only one at a time. Promote or remove that \
+                   learner first";
+        return Some(why.to_owned());
     }
     let JoinTargetMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
         Some(Ok(details)) => details,
@@ -136,9 +128,8 @@ fn member_join_blocker(
 
 fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
     let Ok(runs) = version.parse::<EtcdVersion>() else {
-        return Some(format!(
-            "it reports the version {version:?}, which is not a valid etcd version"
-        ));
+        let why = format!("it reports the version {version:?}, which is not a valid etcd version");
+        return Some(why);
     };
     if let Err(faulty) = runs.check_known_bugs() {
         let least = faulty.least;

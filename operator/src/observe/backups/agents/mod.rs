@@ -190,14 +190,15 @@ mod tests {
         agent_pod_view(&serde_json::from_value(pod).expect("a pod")).state
     }
 
+    fn container(name: &str, state: Value) -> Value {
+        json!({
+            "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
+            "state": state,
+        })
+    }
+
     #[test]
     fn mesh_sidecar_does_not_affect_the_agent_state() {
-        let container = |name: &str, state: Value| {
-            json!({
-                "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0,
-                "state": state,
-            })
-        };
         let ended = |code: i32, message: &str| json!({"terminated": {"exitCode": code, "message": message}});
         let runs = json!({"running": {}});
         let with = |phase: &str, own: Value, proxy: Value| {
@@ -223,13 +224,10 @@ mod tests {
     #[test]
     fn missing_etcdutl_is_reported_as_the_cause() {
         let text = "exec: \"/usr/local/bin/etcdutl\": stat /usr/local/bin/etcdutl: no such file or directory";
-        let ended = json!({
-            "name": "restore", "image": "", "imageID": "", "ready": false, "restartCount": 0,
-            "state": {"terminated": {"exitCode": 128, "reason": "StartError", "message": text}},
-        });
-        let AgentState::Failed { message, .. } =
-            state_from_json(json!({"phase": "Failed", "containerStatuses": [ended]}))
-        else {
+        let exit = json!({"exitCode": 128, "reason": "StartError", "message": text});
+        let ended = container("restore", json!({"terminated": exit}));
+        let state = state_from_json(json!({"phase": "Failed", "containerStatuses": [ended]}));
+        let AgentState::Failed { message, .. } = state else {
             panic!("expected the pod to have failed")
         };
         assert!(message.starts_with(NO_ETCDUTL_MESSAGE), "{message}");
@@ -238,10 +236,8 @@ mod tests {
     #[test]
     fn agent_state_reports_failure_or_blocked_reason() {
         let ended = |code: i32, message: &str| {
-            json!([{
-                "name": "agent", "image": "", "imageID": "", "ready": false, "restartCount": 0,
-                "state": {"terminated": {"exitCode": code, "message": message, "reason": "Error"}},
-            }])
+            let exit = json!({"exitCode": code, "message": message, "reason": "Error"});
+            json!([container("agent", json!({"terminated": exit}))])
         };
         let failed = |status: Value| match state_from_json(status) {
             AgentState::Failed { message, .. } => message,
@@ -257,9 +253,7 @@ mod tests {
         assert_eq!(failed(status), "Evicted: full");
         let waiting = |reason: &str| {
             let state = json!({"waiting": {"reason": reason}});
-            let mut status = ended(0, "");
-            status[0]["state"] = state;
-            json!({"phase": "Pending", "containerStatuses": status})
+            json!({"phase": "Pending", "containerStatuses": [container("agent", state)]})
         };
         let trouble =
             |trouble: Option<&str>| AgentState::Running { trouble: trouble.map(str::to_owned) };

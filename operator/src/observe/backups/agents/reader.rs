@@ -90,19 +90,16 @@ mod tests {
         let downgrade = r#"{"level":"fatal","msg":"invalid downgrade; server version is lower than determined cluster version"}"#;
         let v2 =
             "go.etcd.io/etcd/server/v3/etcdserver.v2ToV3Request(_, _)\n\tapply_v2.go:31 +0x252";
+        let no_wal = r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#;
         for (log, cause) in [
             (downgrade, "a later minor release of etcd: set spec.version"),
             (v2, "v2 API keys"),
             ("panic: removed all voters\n\ngoroutine 1 [running]:", "panic: removed all voters"),
-            (
-                r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#,
-                "failed to open WAL: EOF",
-            ),
+            (no_wal, "failed to open WAL: EOF"),
             ("\tschedule.go:101 +0x16f", "exited with code 2"),
         ] {
-            let message =
-                read_error_for(&terminated_with_log(log), &json!({}), &json!({"running": {}}))
-                    .expect(cause);
+            let (exited, running) = (terminated_with_log(log), json!({"running": {}}));
+            let message = read_error_for(&exited, &json!({}), &running).expect(cause);
             assert!(message.contains(cause), "{message}");
         }
     }
