@@ -213,9 +213,8 @@ impl LeaderElector {
         seen: &mut Option<ObservedLease>,
         timings: LeaseTimings,
     ) -> Result<Option<Object>, LeaseRequestError> {
-        let found = self
-            .run_request_with_timeout(timings.request, self.api.get_opt(&self.config.name))
-            .await?;
+        let request = self.api.get_opt(&self.config.name);
+        let found = self.run_request_with_timeout(timings.request, request).await?;
         let Some(mut object) = found else {
             return conflict_to_none(self.create_lease(timings).await);
         };

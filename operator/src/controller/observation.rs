@@ -82,9 +82,8 @@ impl ReconcileRound<'_> {
         context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
             context.memory.track_and_detect_compaction(self.cluster, &observed.databases);
-        if let Some(host) =
-            observed.others.host.as_mut().filter(|_| context.old_crd.is_first_release_crd())
-        {
+        let host = observed.others.host.as_mut();
+        if let Some(host) = host.filter(|_| context.old_crd.is_first_release_crd()) {
             // The older CRD has no field in which to record the external members' endpoints.
             let why = "the CustomResourceDefinition etcdclusters.etcd.etcd.io is from an earlier \
                  release: apply this release's CRD first";
@@ -186,17 +185,12 @@ impl ReconcileRound<'_> {
     /// its turn, or `None` if it may proceed. Restarts caused by a spec change never wait.
     fn rollout_wait_reason(&self, observed: &Observed) -> Option<String> {
         let memory = &self.context.memory;
-        let pods = observed.pods.values();
-        let outdated =
-            pods.filter(|pod| pod.template.as_ref() != Some(&self.desired.template_hash));
-        let (mut count, mut by_release) = (0, true);
-        for pod in outdated {
-            count += 1;
-            by_release &= pod.rendering < RENDERING_VERSION;
-        }
-        let now = self.context.backend.clock.now();
-        if count == 0 || self.desired.paused || must_defer_maintenance(self.desired, observed, now)
-        {
+        let template = Some(&self.desired.template_hash);
+        let outdated = || observed.pods.values().filter(|pod| pod.template.as_ref() != template);
+        let count = outdated().count();
+        let by_release = outdated().all(|pod| pod.rendering < RENDERING_VERSION);
+        let (desired, now) = (self.desired, self.context.backend.clock.now());
+        if count == 0 || desired.paused || must_defer_maintenance(desired, observed, now) {
             memory.release_rollout_slot(self.cluster);
             return None;
         }

@@ -52,12 +52,8 @@ pub(super) async fn reconcile_cluster(
         Ok(followed) => run_rounds(&followed, context).await,
         Err(invalid) => Err(invalid.into()),
     };
-    match done {
-        Err(ReconcileFailed::Invalid(invalid)) => {
-            report_invalid_spec(cluster, context, &invalid).await
-        }
-        done => done,
-    }
+    let Err(ReconcileFailed::Invalid(invalid)) = done else { return done };
+    report_invalid_spec(cluster, context, &invalid).await
 }
 
 async fn run_rounds(
@@ -97,14 +93,13 @@ async fn prepare_and_run_round(
         return Ok(NextRoundTiming::Now);
     };
     let client = certificates.client.clone();
+    let identity = &desired.identity;
+    let pool = context.connections.with_tls(client, desired.allows_plaintext());
     let reconcile = ReconcileRound {
         cluster,
         context,
         desired: &desired,
-        connections: &context
-            .connections
-            .with_tls(client, desired.allows_plaintext())
-            .with_search_domain(&desired.identity.namespace, &desired.identity.domain),
+        connections: &pool.with_search_domain(&identity.namespace, &identity.domain),
         certificates: &certificates,
         latest,
         progress,
@@ -115,9 +110,8 @@ async fn prepare_and_run_round(
 /// Whether the cluster still exists and its spec has not changed since the reconcile started.
 fn is_spec_current(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
-    cached.is_some_and(|cached| {
-        DesiredStateVersion::from_cluster(&cached) == DesiredStateVersion::from_cluster(cluster)
-    })
+    let version = DesiredStateVersion::from_cluster;
+    cached.is_some_and(|cached| version(&cached) == version(cluster))
 }
 
 async fn report_invalid_spec(

@@ -119,11 +119,8 @@ impl ReconcileRound<'_> {
         self.progress.status_is_due =
             report::differ_only_in_messages(&self.progress.written, &status)
                 && just_written.is_some_and(|age| age < MIN_STATUS_WRITE_INTERVAL);
-        if status == self.progress.written
-            || can_wait
-            || self.progress.status_is_due
-            || !self.executor().is_spec_current().await?
-        {
+        let may_skip = status == self.progress.written || can_wait || self.progress.status_is_due;
+        if may_skip || !self.executor().is_spec_current().await? {
             return Ok(true);
         }
         if self.reload_status_if_stale().await {
@@ -162,14 +159,11 @@ impl ReconcileRound<'_> {
         }
         // The rejected object may belong to the member that is being removed.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
+        let is_rejected = |failed: &WriteFailed| failed.permanent_rejection().is_some();
         let refused = match executor.apply_objects(plan, observed, &observation.live).await {
-            Err(failed) if leaves && failed.permanent_rejection().is_some() => None,
+            Err(failed) if leaves && is_rejected(&failed) => None,
             // A rejected Service must not block changes to members.
-            Err(failed)
-                if failed.permanent_rejection().is_some() && failed.is_for_kind("Service") =>
-            {
-                Some(failed)
-            }
+            Err(failed) if is_rejected(&failed) && failed.is_for_kind("Service") => Some(failed),
             declared => {
                 declared?;
                 None

@@ -231,10 +231,9 @@ where
 }
 
 /// Builds a placeholder object with `metadata` and an empty spec, for a deleted object that could not be parsed.
-fn object_from_metadata<K>(metadata: &ObjectMeta) -> Option<K>
-where
-    K: Resource<DynamicType = ()> + DeserializeOwned,
-{
+fn object_from_metadata<K: Resource<DynamicType = ()> + DeserializeOwned>(
+    metadata: &ObjectMeta,
+) -> Option<K> {
     let object = serde_json::json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
@@ -268,15 +267,12 @@ where
     }
 }
 
-fn watch_managed_kind<K>(
+fn watch_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
     client: &Client,
     options: &Options,
     strip: fn(&mut K),
     streams: &mut Vec<WatchStream<ChangedObjectMetadata>>,
-) -> Store<CompressedObject<K>>
-where
-    K: NamespacedResource + Send + Sync + 'static,
-{
+) -> Store<CompressedObject<K>> {
     let (store, writer) = reflector::store();
     let packer = ObjectCompressor::default();
     let config = paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
@@ -291,13 +287,10 @@ where
     store
 }
 
-fn pack_watch_event<K>(
+fn pack_watch_event<K: Resource<DynamicType = ()> + Serialize>(
     packer: &ObjectCompressor,
-    event: watcher::Event<K>,
-) -> watcher::Event<CompressedObject<K>>
-where
-    K: Resource<DynamicType = ()> + Serialize,
-{
+    event: Event<K>,
+) -> Event<CompressedObject<K>> {
     match event {
         Event::Apply(object) => Event::Apply(packer.pack(&object)),
         Event::Delete(object) => Event::Delete(packer.pack(&object)),
@@ -343,9 +336,8 @@ fn changed_object_stream<K>(
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    drop_watch_errors(stream)
-        .map_ok(|object| to_changed_object(object.unpack_cached().meta().clone()))
-        .boxed()
+    let changed = drop_watch_errors(stream);
+    changed.map_ok(|object| to_changed_object(object.unpack_cached().meta().clone())).boxed()
 }
 
 fn to_changed_object(metadata: ObjectMeta) -> ChangedObjectMetadata {

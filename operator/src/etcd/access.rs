@@ -96,9 +96,7 @@ const PROBE_USER_NAME: &str = "?";
 
 /// Infers from a login error whether etcd authentication is enabled. Returns an inconclusive error unchanged.
 fn infer_auth_enabled(failed: EtcdCallError) -> Result<bool, EtcdCallError> {
-    let EtcdCallError::Refused { message, .. } = &failed else {
-        return Err(failed);
-    };
+    let EtcdCallError::Refused { message, .. } = &failed else { return Err(failed) };
     if message.contains("authentication failed") {
         Ok(true)
     } else if message.contains("authentication is not enabled") {
@@ -114,10 +112,7 @@ impl MemberClient {
     pub async fn is_auth_enabled(&self) -> Result<bool, EtcdCallError> {
         let mut client = self.client.auth_client();
         let login = client.authenticate(PROBE_USER_NAME.to_owned(), PROBE_USER_NAME.to_owned());
-        match call_with_quorum_timeout(login).await {
-            Ok(_) => Ok(true),
-            Err(failed) => infer_auth_enabled(failed),
-        }
+        call_with_quorum_timeout(login).await.map(|_| true).or_else(infer_auth_enabled)
     }
 
     pub async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {
@@ -155,15 +150,12 @@ impl MemberClient {
     /// Applies a change to users, roles or authentication. Any change can fail other clients' in-flight writes
     /// ("revision of auth store is old"), so callers must skip changes that are not needed.
     pub async fn change_access(&self, change: &AccessChange) -> Result<(), EtcdCallError> {
+        use AccessChange::*;
         let mut client = self.client.auth_client();
         match change {
-            AccessChange::AddRole(role) => {
-                call_with_quorum_timeout(client.role_add(role)).await.map(drop)
-            }
-            AccessChange::DeleteRole(role) => {
-                call_with_quorum_timeout(client.role_delete(role)).await.map(drop)
-            }
-            AccessChange::Grant(role, keys, access) => {
+            AddRole(role) => call_with_quorum_timeout(client.role_add(role)).await.map(drop),
+            DeleteRole(role) => call_with_quorum_timeout(client.role_delete(role)).await.map(drop),
+            Grant(role, keys, access) => {
                 let kind = match access {
                     Access::Read => PermissionType::Read,
                     Access::Write => PermissionType::Write,
@@ -171,29 +163,24 @@ impl MemberClient {
                 };
                 let permission = etcd_client::Permission::new(kind, keys.first.clone())
                     .with_range_end(keys.end.clone());
-                call_with_quorum_timeout(client.role_grant_permission(role, permission))
-                    .await
-                    .map(drop)
+                let grant = client.role_grant_permission(role, permission);
+                call_with_quorum_timeout(grant).await.map(drop)
             }
-            AccessChange::Revoke(role, keys) => {
+            Revoke(role, keys) => {
                 let end = RoleRevokePermissionOptions::new().with_range_end(keys.end.clone());
                 let revoke = client.role_revoke_permission(role, keys.first.clone(), Some(end));
                 call_with_quorum_timeout(revoke).await.map(drop)
             }
-            AccessChange::AddUser(user) => {
+            AddUser(user) => {
                 let options = UserAddOptions::new().with_no_pwd();
                 call_with_quorum_timeout(client.user_add(user, "", Some(options))).await.map(drop)
             }
-            AccessChange::DeleteUser(user) => {
-                call_with_quorum_timeout(client.user_delete(user)).await.map(drop)
-            }
-            AccessChange::GiveRole { user, role } => {
+            DeleteUser(user) => call_with_quorum_timeout(client.user_delete(user)).await.map(drop),
+            GiveRole { user, role } => {
                 call_with_quorum_timeout(client.user_grant_role(user, role)).await.map(drop)
             }
-            AccessChange::Enable => call_with_quorum_timeout(client.auth_enable()).await.map(drop),
-            AccessChange::Disable => {
-                call_with_quorum_timeout(client.auth_disable()).await.map(drop)
-            }
+            Enable => call_with_quorum_timeout(client.auth_enable()).await.map(drop),
+            Disable => call_with_quorum_timeout(client.auth_disable()).await.map(drop),
         }
     }
 }

@@ -70,14 +70,10 @@ impl ExitCause {
     /// Whether the member's data is lost, as opposed to temporarily inaccessible.
     #[must_use]
     pub fn is_data_loss(self) -> bool {
+        use ExitCause::*;
         match self {
-            Self::NoData | Self::LogLost | Self::LogCorrupt | Self::DatabaseCorrupt => true,
-            Self::NoConfiguration
-            | Self::Fenced
-            | Self::DiskFull
-            | Self::NoAccess
-            | Self::LeftBehind
-            | Self::Parted => false,
+            NoData | LogLost | LogCorrupt | DatabaseCorrupt => true,
+            NoConfiguration | Fenced | DiskFull | NoAccess | LeftBehind | Parted => false,
         }
     }
 }

@@ -86,18 +86,13 @@ impl EtcdCallError {
             ("server stopped", Self::Stopped),
             ("required revision has been compacted", Self::Compacted),
         ];
+        let is_denied = has("user name is empty") || has("etcdserver: permission denied");
+        let is_undecided = has("request timed out") || has("no leader") || has("leader changed");
         if let Some((_, rejection)) = rejections.into_iter().find(|(text, _)| has(text)) {
             rejection
-        } else if has("user name is empty")
-            || has("etcdserver: permission denied")
-            || status.code() == Code::Unauthenticated
-        {
+        } else if is_denied || status.code() == Code::Unauthenticated {
             Self::WantsLogin
-        } else if has("request timed out")
-            || has("no leader")
-            || has("leader changed")
-            || status.code() == Code::DeadlineExceeded
-        {
+        } else if is_undecided || status.code() == Code::DeadlineExceeded {
             Self::Undecided(deadline)
         } else if status.code() == Code::Unavailable && !has("etcdserver") {
             Self::Unreachable(status.clone().into())
@@ -126,20 +121,14 @@ mod tests {
 
     #[test]
     fn etcd_errors_are_classified() {
+        let not_in_sync = "can only promote a learner member which is in sync with leader";
+        let too_few_started = "re-configuration failed due to not enough started members";
         for (code, message, expected) in [
             (Code::Unavailable, "unhealthy cluster", "UnhealthyCluster"),
             (Code::FailedPrecondition, "too many learner members in cluster", "TooManyLearners"),
-            (
-                Code::FailedPrecondition,
-                "can only promote a learner member which is in sync with leader",
-                "LearnerNotReady",
-            ),
+            (Code::FailedPrecondition, not_in_sync, "LearnerNotReady"),
             (Code::FailedPrecondition, "can only promote a learner member", "NotALearner"),
-            (
-                Code::Unknown,
-                "re-configuration failed due to not enough started members",
-                "NotEnoughStarted",
-            ),
+            (Code::Unknown, too_few_started, "NotEnoughStarted"),
             (Code::Unavailable, "server stopped", "MemberStopped"),
             (Code::OutOfRange, "mvcc: required revision has been compacted", "Compacted"),
             (Code::InvalidArgument, "user name is empty", "LoginRequired"),
@@ -152,10 +141,8 @@ mod tests {
         ] {
             assert_eq!(error_label(code, &format!("etcdserver: {message}")), expected, "{message}");
         }
-        assert_eq!(
-            error_label(Code::DeadlineExceeded, "context deadline exceeded"),
-            "OutcomeUnknown"
-        );
+        let deadline_exceeded = error_label(Code::DeadlineExceeded, "context deadline exceeded");
+        assert_eq!(deadline_exceeded, "OutcomeUnknown");
         assert_eq!(error_label(Code::Unavailable, "tcp connect error"), "Unreachable");
     }
 }

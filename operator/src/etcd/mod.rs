@@ -102,10 +102,7 @@ impl MemberStatusResponse {
     fn members_with_alarm(&self, alarm: &'static str) -> impl Iterator<Item = u64> + '_ {
         self.errors_without_whitespace().filter_map(move |text| {
             let member = text.strip_suffix(alarm)?;
-            match member.strip_prefix("memberID:") {
-                Some(id) => id.parse().ok(),
-                None => Some(0),
-            }
+            member.strip_prefix("memberID:").map_or(Some(0), |id| id.parse().ok())
         })
     }
 
@@ -401,10 +398,8 @@ mod tests {
         };
         let report = |errors: &[&str]| report_from("3.6.16", errors);
         let unattributed = report(&["alarm:CORRUPT "]);
-        assert!(
-            unattributed.has_unattributed_corrupt_alarm()
-                && !unattributed.is_named_in_corrupt_alarm()
-        );
+        assert!(unattributed.has_unattributed_corrupt_alarm());
+        assert!(!unattributed.is_named_in_corrupt_alarm());
         assert_eq!(unattributed.corrupt_members().count(), 0);
         let named = report(&["memberID:9 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "]);
         assert!(named.is_named_in_corrupt_alarm() && !named.has_unattributed_corrupt_alarm());

@@ -156,9 +156,8 @@ impl Executor<'_> {
             }
         }
         if let Some(replicas) = plan.replicas {
-            if self.is_claim_template_too_small(live)
-                || self.desired.retention == RetentionPolicy::Delete
-            {
+            let deletes_pvcs = desired.retention == RetentionPolicy::Delete;
+            if self.is_claim_template_too_small(live) || deletes_pvcs {
                 self.create_missing_pvcs(plan, live, basis).await?;
             }
             as_is &= self.apply_stateful_set(replicas, plan.keeps_template, live, basis).await?;
@@ -174,10 +173,9 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
-        let customized =
-            |it: &Service| it.annotations().get(services::CUSTOMIZATION_HASH_ANNOTATION).cloned();
-        let rendered =
-            service["metadata"]["annotations"][services::CUSTOMIZATION_HASH_ANNOTATION].as_str();
+        let annotation = services::CUSTOMIZATION_HASH_ANNOTATION;
+        let customized = |it: &Service| it.annotations().get(annotation).cloned();
+        let rendered = service["metadata"]["annotations"][annotation].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {
             // Drift detection does not see settings that the user removed from the spec, so force an apply.
             self.apply_unless_stale(Some(live), service, basis).await?;
@@ -250,9 +248,8 @@ impl Executor<'_> {
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
             return Ok(true);
         }
-        if let Some(set) = set.filter(|set| {
-            keeps_template || stateful_set::rendering_version(set) > RENDERING_VERSION
-        }) {
+        let is_newer = |set: &StatefulSet| stateful_set::rendering_version(set) > RENDERING_VERSION;
+        if let Some(set) = set.filter(|set| keeps_template || is_newer(set)) {
             return self.scale_stateful_set(set, replicas, basis).await;
         }
         let size = &self.desired.storage_size;
@@ -328,10 +325,8 @@ impl Executor<'_> {
         let identity = &self.desired.identity;
         let members = plan.config.iter().flat_map(BTreeMap::keys);
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
-        let missing: Vec<String> = members
-            .filter(|ordinal| !live.claims.contains_key(ordinal))
-            .map(|ordinal| identity.pvc_name(ordinal))
-            .collect();
+        let missing = members.filter(|ordinal| !live.claims.contains_key(ordinal));
+        let missing: Vec<String> = missing.map(|ordinal| identity.pvc_name(ordinal)).collect();
         if missing.is_empty() || !self.are_spec_and_config_current(basis).await? {
             return Ok(());
         }
@@ -339,9 +334,8 @@ impl Executor<'_> {
             claim_template(live).and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
         let class = claim_template(live).map(|_| &class);
         let size = self.new_volume_size(live.claims.values());
-        try_join_all(missing.into_iter().map(|name| self.create_pvc(name, class, size)))
-            .await
-            .map(drop)
+        try_join_all(missing.into_iter().map(|name| self.create_pvc(name, class, size))).await?;
+        Ok(())
     }
 
     /// Creates a PVC unless it exists, and returns `true` if it was created. If `class` is `Some`, it overrides the

@@ -84,10 +84,8 @@ mod tests {
     #[tokio::test]
     async fn only_already_exists_means_the_object_exists() {
         assert!(matches!(create_with_conflict("AlreadyExists").await, Ok(false)));
-        assert!(
-            create_with_conflict("Conflict").await.is_err(),
-            "a conflict means that nothing was created"
-        );
+        let conflict = create_with_conflict("Conflict").await;
+        assert!(conflict.is_err(), "a conflict means that nothing was created");
     }
 
     /// Mock API server with a LimitRange whose minimum memory request is also its default.

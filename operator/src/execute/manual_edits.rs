@@ -61,11 +61,8 @@ impl Executor<'_> {
         {
             return Ok(true);
         }
-        let Some(usual) =
-            self.dry_run_create::<K>(desired).await.map(|made| pod_spec_or_ports(&made))
-        else {
-            return Ok(true);
-        };
+        let Some(made) = self.dry_run_create::<K>(desired).await else { return Ok(true) };
+        let usual = pod_spec_or_ports(&made);
         let is_template = !desired["spec"]["template"].is_null();
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without =
@@ -81,11 +78,9 @@ impl Executor<'_> {
             "metadata": {"uid": live.uid(), "resourceVersion": version},
             "spec": change,
         });
-        let Ok(patched) =
-            self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?
-        else {
-            return Ok(false);
-        };
+        let patched =
+            self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?;
+        let Ok(patched) = patched else { return Ok(false) };
         let patched = pod_spec_or_ports(&json!(patched));
         self.record_removed_fields(&has, &patched, is_template);
         // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
@@ -173,15 +168,13 @@ fn is_api_server_default(key: &str, value: &Value) -> bool {
 
 /// Returns a copy of `has` without the fields and list items that `usual` lacks. Items are matched by merge key.
 fn without_extra_fields(has: &Value, usual: &Value) -> Value {
+    let trim_item = |(has, usual): (&Value, &Value)| without_extra_fields(has, usual);
     match (has, usual) {
         (Value::Object(has), Value::Object(usual)) => {
             let kept = has.iter().filter_map(|(key, value)| {
                 let usual = usual.get(key)?;
                 let value = match drift::pair_by_merge_key(key, value, usual) {
-                    Some(pairs) => pairs
-                        .into_iter()
-                        .map(|(has, usual)| without_extra_fields(has, usual))
-                        .collect(),
+                    Some(pairs) => pairs.into_iter().map(trim_item).collect(),
                     None => without_extra_fields(value, usual),
                 };
                 Some((key.clone(), value))
@@ -189,8 +182,7 @@ fn without_extra_fields(has: &Value, usual: &Value) -> Value {
             Value::Object(kept.collect())
         }
         (Value::Array(has), Value::Array(usual)) if has.len() == usual.len() => {
-            let pairs = has.iter().zip(usual);
-            pairs.map(|(has, usual)| without_extra_fields(has, usual)).collect()
+            has.iter().zip(usual).map(trim_item).collect()
         }
         _ => has.clone(),
     }

@@ -151,33 +151,30 @@ impl Executor<'_> {
         action: &Action,
     ) -> Result<(), DeferReason> {
         self.lease.ensure_lease_held()?;
+        use Action::*;
         match action {
-            Action::AddLearner { ordinal } => {
+            AddLearner { ordinal } => {
                 let url = self.desired.identity.peer_url(*ordinal);
                 member.add_learner(&url).await.map(drop)?;
             }
-            Action::Promote { id, .. } => member.promote_learner(*id).await?,
-            Action::MoveLeader { id, .. } | Action::PassLeadership { id, .. } => {
-                member.move_leader(*id).await?;
-            }
-            Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => {
-                member.remove_member(*id).await?;
-            }
-            Action::UpdatePeerUrl { ordinal, id, secure } => {
+            Promote { id, .. } => member.promote_learner(*id).await?,
+            MoveLeader { id, .. } | PassLeadership { id, .. } => member.move_leader(*id).await?,
+            RemoveMember { id, .. } | RemoveOther { id, .. } => member.remove_member(*id).await?,
+            UpdatePeerUrl { ordinal, id, secure } => {
                 let url = self.desired.identity.peer_url_for_tls_mode(*ordinal, *secure);
                 member.update_peer_url(*id, &url).await?;
             }
-            Action::DisarmAlarm { id } => member.disarm_corrupt_alarm(*id).await?,
-            Action::DisarmSpaceAlarm { id } => member.disarm_space_alarm(*id).await?,
-            Action::Defragment { .. } => member.defragment().await?,
-            Action::EnableDowngrade { to } => member.enable_downgrade(*to).await?,
-            Action::CancelDowngrade => member.cancel_downgrade().await?,
-            Action::DeleteClaim { .. }
-            | Action::RestartPod { .. }
-            | Action::UpdateImage { .. }
-            | Action::WakeKubelet { .. }
-            | Action::KeepVolume { .. }
-            | Action::GrowVolume { .. } => {}
+            DisarmAlarm { id } => member.disarm_corrupt_alarm(*id).await?,
+            DisarmSpaceAlarm { id } => member.disarm_space_alarm(*id).await?,
+            Defragment { .. } => member.defragment().await?,
+            EnableDowngrade { to } => member.enable_downgrade(*to).await?,
+            CancelDowngrade => member.cancel_downgrade().await?,
+            DeleteClaim { .. }
+            | RestartPod { .. }
+            | UpdateImage { .. }
+            | WakeKubelet { .. }
+            | KeepVolume { .. }
+            | GrowVolume { .. } => {}
         }
         Ok(())
     }
@@ -206,10 +203,8 @@ impl Executor<'_> {
     async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
         live.iter().for_each(|live| self.memory.record_live_cluster(live));
-        Ok(live.is_some_and(|live| {
-            DesiredStateVersion::from_cluster(&live)
-                == DesiredStateVersion::from_cluster(self.cluster)
-        }))
+        let version = DesiredStateVersion::from_cluster;
+        Ok(live.is_some_and(|live| version(&live) == version(self.cluster)))
     }
 
     /// Connects to a voter that can perform `action`, preferring the leader, which saves forwarding the request. For a

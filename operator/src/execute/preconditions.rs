@@ -34,33 +34,30 @@ impl Executor<'_> {
         since: Instant,
         observed: &Observed,
     ) -> Result<Result<(), DeferReason>, WriteFailed> {
+        use Precondition::*;
         let require = |holds: bool, what| holds.then_some(()).ok_or(DeferReason::Stale(what));
         for precondition in preconditions {
             let answer = match precondition {
-                Precondition::IsTooMany(id) => self.check_scale_down(id, observed).await,
-                Precondition::IsLost(ordinal, loss) => {
-                    self.confirm_data_loss(ordinal, loss, observed).await
-                }
-                Precondition::IsDismissed(id) => match self.is_removal_approved(id).await? {
+                IsTooMany(id) => self.check_scale_down(id, observed).await,
+                IsLost(ordinal, loss) => self.confirm_data_loss(ordinal, loss, observed).await,
+                IsDismissed(id) => match self.is_removal_approved(id).await? {
                     true => self.check_voters_see_leader(since, Some(id), observed).await,
                     false => Err(DeferReason::Stale("the EtcdCluster")),
                 },
-                Precondition::OthersAnswer(but) => {
+                OthersAnswer(but) => {
                     let leaving = observed.report_by_ordinal(but).map(|it| it.member_id);
                     self.check_voters_see_leader(since, leaving, observed).await
                 }
-                Precondition::KeepsVolume(ordinal) => {
+                KeepsVolume(ordinal) => {
                     require(self.has_intact_pvc(ordinal, observed).await, "the volume claim")
                 }
-                Precondition::LacksClaim(ordinal) => {
+                LacksClaim(ordinal) => {
                     require(self.lacks_usable_pvc(ordinal, observed).await?, "the volume claim")
                 }
-                Precondition::IsOpen(node) => self.check_node_schedulable(node).await,
-                Precondition::MayBeMade(ordinal) => {
-                    Ok(self.dry_run_new_pod(ordinal, observed).await?)
-                }
-                Precondition::MayStop => self.check_all_pvcs_intact(observed).await,
-                Precondition::MakesRoom => {
+                IsOpen(node) => self.check_node_schedulable(node).await,
+                MayBeMade(ordinal) => Ok(self.dry_run_new_pod(ordinal, observed).await?),
+                MayStop => self.check_all_pvcs_intact(observed).await,
+                MakesRoom => {
                     require(self.is_restore_state_current(observed).await?, "the EtcdCluster")
                 }
             };
@@ -161,10 +158,8 @@ impl Executor<'_> {
             && lookup_volume_reachability(&self.backend.kube, volume).await
                 != VolumeReachability::Gone
         {
-            return Err(DeferReason::Unproven {
-                claim: identity.pvc_name(ordinal),
-                pod: identity.member_name(ordinal),
-            });
+            let (claim, pod) = (identity.pvc_name(ordinal), identity.member_name(ordinal));
+            return Err(DeferReason::Unproven { claim, pod });
         }
         let claim = observed.claims.get(&ordinal).map(|claim| claim.uid.clone());
         let (name, pod) = (identity.member_name(ordinal), observed.pods.get(&ordinal));
@@ -256,26 +251,22 @@ impl Executor<'_> {
         let (identity, claims) =
             (&self.desired.identity, self.namespaced_api::<PersistentVolumeClaim>());
         let name = identity.pvc_name(ordinal);
-        let found = claims.get_opt(&name).await;
-        let found = found.map_err(|source| {
-            new_write_error("read", "PersistentVolumeClaim", name.clone(), source)
-        })?;
+        let failed =
+            |verb, source| new_write_error(verb, "PersistentVolumeClaim", name.clone(), source);
+        let found = claims.get_opt(&name).await.map_err(|source| failed("read", source))?;
         let Some(claim) = found.filter(|it| it.metadata.deletion_timestamp.is_none()) else {
             return Ok(true);
         };
         let labels = identity.labels();
         if labels.iter().all(|(key, value)| claim.labels().get(key) == Some(value)) {
-            let was_observed = observed
-                .claims
-                .get(&ordinal)
-                .is_some_and(|it| has_uid_and_is_not_terminating(&claim, &it.uid));
+            let seen = observed.claims.get(&ordinal);
+            let was_observed =
+                seen.is_some_and(|it| has_uid_and_is_not_terminating(&claim, &it.uid));
             return Ok(was_observed && claim.spec.is_none_or(|spec| spec.volume_name.is_none()));
         }
         let patch = Patch::Merge(serde_json::json!({"metadata": {"labels": labels}}));
         let params = PatchParams::apply(FIELD_MANAGER);
-        let labelled = claims.patch(&name, &params, &patch).await;
-        labelled
-            .map_err(|source| new_write_error("label", "PersistentVolumeClaim", name, source))?;
+        claims.patch(&name, &params, &patch).await.map_err(|source| failed("label", source))?;
         Ok(false)
     }
 }

@@ -139,10 +139,8 @@ impl Executor<'_> {
     ) -> Result<(), WriteFailed> {
         let round = now.as_second() - now.as_second().rem_euclid(STATEFUL_SET_RESYNC_SECS);
         let time = Timestamp::from_second(round).unwrap_or(now).to_string();
-        let annotations = set.annotations();
-        if annotations.get(stateful_set::POD_MISSING_ANNOTATION) == Some(&time)
-            || !self.is_spec_current().await?
-        {
+        let recorded = set.annotations().get(stateful_set::POD_MISSING_ANNOTATION);
+        if recorded == Some(&time) || !self.is_spec_current().await? {
             return Ok(());
         }
         let (name, change) = (set.name_any(), stateful_set::pod_missing_patch(set, &time));

@@ -43,12 +43,8 @@ impl Executor<'_> {
                 stateful_set::RETAINED_OBJECT_PVC
             }
             Err(source) => {
-                return Err(new_write_error(
-                    "patch",
-                    "PersistentVolume",
-                    volume.to_owned(),
-                    source,
-                ));
+                let name = volume.to_owned();
+                return Err(new_write_error("patch", "PersistentVolume", name, source));
             }
         };
         let change = stateful_set::mark_data_retained_patch(seen.uid, seen.version, how);

@@ -69,11 +69,8 @@ fn recovery_count_and_log_args(cluster: &EtcdCluster) -> Vec<String> {
 fn compression_and_encryption_args(cluster: &EtcdCluster) -> Vec<String> {
     let Some(options) = &cluster.spec.backup else { return Vec::new() };
     let compresses = options.compression == Some(Compression::Zstd);
-    compresses
-        .then(|| "--compress".to_owned())
-        .into_iter()
-        .chain(encryption_recipient_args(options))
-        .collect()
+    let flag = compresses.then(|| "--compress".to_owned());
+    flag.into_iter().chain(encryption_recipient_args(options)).collect()
 }
 
 /// Returns extra arguments for the backup that is taken just before a restore. They make the backup pod verify that the

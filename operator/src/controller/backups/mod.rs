@@ -191,10 +191,7 @@ async fn reconcile(
     for pod in pod.filter(|_| step.clean_up).into_iter().chain(earlier) {
         context.delete_pod(&namespace, &pod).await?;
     }
-    Ok(match step.again {
-        Some(again) => Requeue::requeue(again.unsigned_abs()),
-        None => Requeue::await_change(),
-    })
+    Ok(step.again.map_or_else(Requeue::await_change, |it| Requeue::requeue(it.unsigned_abs())))
 }
 
 impl BackupContext {
@@ -349,9 +346,8 @@ impl BackupContext {
             volumes: None,
         };
         let spare = self.drill_backup_protection_args(cluster, &identity).await?;
-        let preflight =
-            arguments::restore_preflight_args(backup, &self.namespaced_api(&identity.namespace))
-                .await;
+        let backups = self.namespaced_api(&identity.namespace);
+        let preflight = arguments::restore_preflight_args(backup, &backups).await;
         let preflight =
             preflight.map_err(wrap_kube_error("read the backup that is to be restored"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
@@ -378,12 +374,8 @@ impl BackupContext {
             }
         }
         let pod = with_pull_policy(pod, self.pull_policy.as_deref());
-        let made = create_agent_pod(
-            &self.namespaced_api(&identity.namespace),
-            pod,
-            &cluster.spec.resources,
-        )
-        .await;
+        let pods = self.namespaced_api(&identity.namespace);
+        let made = create_agent_pod(&pods, pod, &cluster.spec.resources).await;
         if made.map_err(wrap_kube_error("create the pod"))? {
             let (namespace, member) = (identity.namespace, &attempt.member);
             let pod = backup_pod_name(&backup.name_any(), attempt.number);
@@ -419,11 +411,8 @@ impl BackupContext {
         // A backup that was found in the store predates this object.
         let found = status.completed.as_ref().map(|it| it.0);
         let time = backup.requested_at().into_iter().chain(found).min();
-        let Some(time) =
-            time.filter(|_| !backup.annotations().contains_key(REQUESTED_AT_ANNOTATION))
-        else {
-            return Ok(backup);
-        };
+        let is_annotated = backup.annotations().contains_key(REQUESTED_AT_ANNOTATION);
+        let Some(time) = time.filter(|_| !is_annotated) else { return Ok(backup) };
         let patch = Patch::Merge(json!({"metadata": {
             "uid": backup.uid(),
             "resourceVersion": backup.resource_version(),
@@ -463,9 +452,8 @@ impl BackupContext {
                 let status = EtcdBackupStatus { cluster_id: None, ..status.clone() };
                 Box::pin(self.write_backup_status(backup, &status)).await
             }
-            written => {
-                written.map(|_| true).map_err(wrap_kube_error("write the status of the backup"))
-            }
+            Ok(_) => Ok(true),
+            Err(error) => Err(wrap_kube_error("write the status of the backup")(error)),
         }
     }
 

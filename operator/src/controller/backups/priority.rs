@@ -46,10 +46,8 @@ mod tests {
         let [demo, other] = ["demo", "other"].map(|name| ["n".to_owned(), name.to_owned()]);
         let priority = WaitingOnDemandBackups::default();
         assert_eq!(priority.check_backup_may_start(&demo, "manual", false), Ok(()));
-        assert_eq!(
-            priority.check_backup_may_start(&demo, "nightly", true),
-            Err("manual".to_owned())
-        );
+        let yielded = priority.check_backup_may_start(&demo, "nightly", true);
+        assert_eq!(yielded, Err("manual".to_owned()));
         assert_eq!(priority.check_backup_may_start(&other, "nightly", true), Ok(()));
         tokio::time::advance(ON_DEMAND_PRIORITY_TIMEOUT).await;
         assert_eq!(priority.check_backup_may_start(&demo, "nightly", true), Ok(()));

@@ -29,11 +29,8 @@ pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
 /// Returns a backup pod's state. A pod is reported as failed if a quorum recovery happened while it was pending.
 pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
     let mut view = agent_pod_view(pod);
-    let recorded = pod
-        .annotations()
-        .get(RECOVERY_COUNT_ANNOTATION)
-        .and_then(|it| it.parse().ok())
-        .unwrap_or(0);
+    let recorded = pod.annotations().get(RECOVERY_COUNT_ANNOTATION);
+    let recorded = recorded.and_then(|it| it.parse().ok()).unwrap_or(0);
     let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
     if is_pending && cluster.is_some_and(|it| recovery_count(it) > recorded) {
         let message =

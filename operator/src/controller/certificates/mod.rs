@@ -112,14 +112,13 @@ async fn reconcile_certs_unless_cached(
         true => reconciler.read_certs_without_rotating().await,
         false => reconciler.advance_rotation().await,
     };
+    use CertificateError::{Awaited, Changed, Refused, Retry};
     let (found, settled) = match result {
         Ok(found) => found,
-        Err(CertificateError::Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
-        Err(CertificateError::Changed(object)) => {
-            return Err(ReconcileFailed::ChangedMeanwhile(object));
-        }
-        Err(CertificateError::Refused(why)) => (Certificates::unavailable(why), false),
-        Err(CertificateError::Awaited(why)) => {
+        Err(Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
+        Err(Changed(object)) => return Err(ReconcileFailed::ChangedMeanwhile(object)),
+        Err(Refused(why)) => (Certificates::unavailable(why), false),
+        Err(Awaited(why)) => {
             (Certificates { is_awaited: true, ..Certificates::unavailable(why) }, false)
         }
     };
@@ -259,11 +258,9 @@ impl CertificateReconciler<'_> {
         }
         let settled = before.as_ref() == Some(&next) && target.members_know && problem.is_none();
         let settled = settled && !is_awaited;
-        let useless = if target.members_know && before.is_some() {
-            BTreeSet::new()
-        } else {
-            self.unusable_trust_bundles(&next).await?
-        };
+        let are_known = target.members_know && before.is_some();
+        let useless =
+            if are_known { BTreeSet::new() } else { self.unusable_trust_bundles(&next).await? };
         let mut certificates = self.build_certificates(&next, problem, useless)?;
         if let Some(state) = &mut certificates.state {
             state.note = self.certificate_advice(tls, own.as_ref(), policy, &signers);
@@ -407,9 +404,8 @@ impl CertificateReconciler<'_> {
             let target = render::ca_secret(self.desired, next);
             self.create_or_update(kept.as_ref(), target).await?;
         }
-        next.or(known).ok_or_else(|| {
-            CertificateError::Refused(format!("Secret {} is damaged", identity.ca_secret_name()))
-        })
+        let damaged = || format!("Secret {} is damaged", identity.ca_secret_name());
+        next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
     }
 
     /// Reads and validates the certificate in a user-provided Secret. The inner error says why it is unusable.
@@ -431,9 +427,8 @@ impl CertificateReconciler<'_> {
         let own = render::read_external_certificate(secret);
         let own = own.ok_or_else(|| format!("Secret {name} needs tls.crt and tls.key"))?;
         let checked = own.validate_for_names(&self.client_facing_dns_names(), self.now());
-        checked
-            .map(|()| own)
-            .map_err(|why| format!("Secret {name}: {}", error_chain_to_string(&why)))
+        checked.map_err(|why| format!("Secret {name}: {}", error_chain_to_string(&why)))?;
+        Ok(own)
     }
 }
 

@@ -65,11 +65,8 @@ impl CertificateReconciler<'_> {
         &self,
         in_use: &ActiveCertificates,
     ) -> Result<(), CertificateError> {
-        if self
-            .get_object_owned_by_cluster::<ConfigMap>(&self.trust_bundle_name(in_use))
-            .await?
-            .is_none()
-        {
+        let name = self.trust_bundle_name(in_use);
+        if self.get_object_owned_by_cluster::<ConfigMap>(&name).await?.is_none() {
             let bundle = render::ca_bundle_config_map(self.desired, in_use);
             self.create_or_update::<ConfigMap>(None, bundle).await?;
         }

@@ -71,10 +71,8 @@ impl ReconcileRound<'_> {
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
         versions.collect::<Vec<_>>().hash(&mut fingerprint);
         let Some(cluster_id) = observed.status.cluster_id.as_ref() else {
-            return self
-                .write_user_statuses(&users, &cluster_unavailable_condition())
-                .await
-                .map(|()| true);
+            self.write_user_statuses(&users, &cluster_unavailable_condition()).await?;
+            return Ok(true);
         };
         let earliest = oldest_member_version(observed);
         (requires_certs, all_require, cluster_id, &self.certificates.users_without, earliest)
@@ -92,19 +90,15 @@ impl ReconcileRound<'_> {
             return Ok(true);
         }
         if observed.membership.members().is_none() {
-            return self
-                .write_user_statuses(&users, &cluster_unavailable_condition())
-                .await
-                .map(|()| true);
+            self.write_user_statuses(&users, &cluster_unavailable_condition()).await?;
+            return Ok(true);
         }
-        let outcome = match self.sync_etcd_users(&users, observed, all_require).await? {
-            Ok(outcome) => outcome,
-            Err(why) => {
-                let cluster = &desired.identity.name;
-                debug!(cluster, why, "failed to reconcile users, retrying");
-                UserSyncOutcome::Unsettled
-            }
-        };
+        let outcome = self.sync_etcd_users(&users, observed, all_require).await?;
+        let outcome = outcome.unwrap_or_else(|why| {
+            let cluster = &desired.identity.name;
+            debug!(cluster, why, "failed to reconcile users, retrying");
+            UserSyncOutcome::Unsettled
+        });
         let may_act = requires_certs || outcome != UserSyncOutcome::Unsettled;
         if may_act {
             memory.record_user_sync(self.cluster, fingerprint, outcome);

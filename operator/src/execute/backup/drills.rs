@@ -50,9 +50,8 @@ impl Executor<'_> {
         existing.retain(|it| self.is_own_completed_backup(it));
         // Fall back to the newest EtcdBackup if the named one has been deleted.
         let named = existing.iter().find(|it| it.name_any() == backup);
-        let latest = || {
-            existing.iter().max_by_key(|it| it.status.as_ref().and_then(|it| it.completed.clone()))
-        };
+        let completed = |it: &&EtcdBackup| it.status.as_ref()?.completed.clone();
+        let latest = || existing.iter().max_by_key(completed);
         let Some(backup) = named.or_else(latest) else {
             return Ok(failed(backup, NO_BACKUP_FOR_DRILL_MESSAGE.to_owned()));
         };
@@ -234,9 +233,8 @@ mod tests {
         let backup = json!({"metadata": {"name": "b"}, "spec": {"clusterRef": {"name": "demo"}}});
         let backup = serde_json::from_value(backup).expect("a backup");
         let desired = validate(&cluster, "cluster.local").expect("a valid spec");
-        let template = build_drill_cluster(&cluster, &desired, &Observed::default(), &backup)
-            .spec
-            .pod_template;
+        let drill = build_drill_cluster(&cluster, &desired, &Observed::default(), &backup);
+        let template = drill.spec.pod_template;
         let expected = json!({
             "serviceAccountName": "etcd",
             "initContainers": [owner],

@@ -137,9 +137,8 @@ impl Executor<'_> {
             }
             Task::RefreshConfig { pod, uid } => self.trigger_pod_config_refresh(pod, uid).await?,
             Task::CompareWithBackup(backup) => {
-                return Ok(Some(TaskResult::Compared(
-                    self.verify_drill_data(observed, backup).await,
-                )));
+                let status = self.verify_drill_data(observed, backup).await;
+                return Ok(Some(TaskResult::Compared(status)));
             }
         }
         Ok(None)
@@ -168,11 +167,10 @@ impl Executor<'_> {
             BackupReason::Upgrade => {
                 (BEFORE_UPGRADE_ANNOTATION, self.cluster.spec.version.clone(), None)
             }
-            BackupReason::Restore(source) => (
-                BEFORE_RESTORE_ANNOTATION,
-                before_restore_annotation_value(source),
-                Some(source.store.clone()),
-            ),
+            BackupReason::Restore(source) => {
+                let value = before_restore_annotation_value(source);
+                (BEFORE_RESTORE_ANNOTATION, value, Some(source.store.clone()))
+            }
         };
         let cluster_ref = ClusterReference { name: cluster.clone() };
         let spec = EtcdBackupSpec { cluster_ref, store, refused: Vec::new() };
@@ -259,10 +257,8 @@ mod tests {
     #[tokio::test]
     async fn no_task_runs_for_a_stale_cluster() {
         let stop = Task::StopRestore { pod: "p".to_owned(), uid: "u".to_owned() };
-        assert_eq!(
-            run_against_forbidding_server(&[backup_task("b"), stop], false).await,
-            (Vec::new(), None)
-        );
+        let outcome = run_against_forbidding_server(&[backup_task("b"), stop], false).await;
+        assert_eq!(outcome, (Vec::new(), None));
     }
 
     #[tokio::test]

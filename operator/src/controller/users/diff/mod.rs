@@ -88,9 +88,8 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
 pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
     let mut all = Vec::new();
     let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
-    if let Some((runs, better)) =
-        runs.filter(|_| reads).and_then(|runs| Some((runs, runs.watch_auth_fix_version()?)))
-    {
+    let runs = runs.filter(|_| reads);
+    if let Some((runs, better)) = runs.and_then(|it| Some((it, it.watch_auth_fix_version()?))) {
         all.push(format!(
             "etcd {runs} also lets this user watch keys beyond the end of its permitted range: \
              set spec.version of the EtcdCluster to {better} or later"
@@ -198,10 +197,8 @@ impl AuthChanges {
 pub fn desired_permissions<'a>(
     users: impl IntoIterator<Item = &'a EtcdUser>,
 ) -> BTreeMap<String, Permissions> {
-    let users = users.into_iter();
-    let named =
-        users.filter_map(|it| Some((it.metadata.name.clone()?, permissions_from_spec(&it.spec))));
-    named.collect()
+    let named = |it: &EtcdUser| Some((it.metadata.name.clone()?, permissions_from_spec(&it.spec)));
+    users.into_iter().filter_map(named).collect()
 }
 
 #[cfg(test)]

@@ -36,8 +36,7 @@ fn apply_change(etcd: &mut AuthState, change: &AccessChange) -> Result<(), &'sta
             before.map_or(Ok(()), |_| Err("user name already exists"))
         }
         AccessChange::DeleteUser(user) => {
-            etcd.users.remove(user).ok_or("user name not found")?;
-            Ok(())
+            etcd.users.remove(user).map(drop).ok_or("user name not found")
         }
         AccessChange::GiveRole { user, role } => {
             let is_there =
@@ -86,10 +85,8 @@ fn shared_certificate_keeps_full_access_when_auth_is_enabled() {
     assert_eq!(plan_auth_changes(&desired, &etcd), AuthChanges::default(), "settled");
     let without = apply_all_changes(etcd, &BTreeMap::new());
     assert!(without.enabled, "a deleted user must not regain access");
-    assert!(
-        !without.users.contains_key("billing")
-            && without.users.contains_key(SHARED_CLIENT_USER_NAME)
-    );
+    assert!(!without.users.contains_key("billing"));
+    assert!(without.users.contains_key(SHARED_CLIENT_USER_NAME));
 }
 
 #[test]
