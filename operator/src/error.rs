@@ -55,12 +55,9 @@ mod tests {
         let inside = tonic::transport::Endpoint::from_shared("").expect_err("no address");
         let expected = format!("failed to reach demo-0: {inside}");
         let error = Unreachable(Box::new(inside.into()));
-        assert!(
-            error_chain_to_string(&error).starts_with(&expected),
-            "{}",
-            error_chain_to_string(&error)
-        );
-        assert!(!error_chain_to_string(&error).contains("transport error: "));
+        let text = error_chain_to_string(&error);
+        assert!(text.starts_with(&expected), "{}", text);
+        assert!(!text.contains("transport error: "));
     }
 
     #[test]

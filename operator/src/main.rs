@@ -25,7 +25,10 @@ use operator::{
     },
     resources::FIELD_MANAGER,
 };
-use tokio::net::TcpListener;
+use tokio::{
+    net::TcpListener,
+    signal::unix::{SignalKind, signal},
+};
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
 
@@ -217,9 +220,8 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
     info!(server = %config.cluster_url, "connecting");
     let metrics = Metrics::default();
     if let Some(address) = flags.http_address {
-        let listener = listen(address)
-            .await
-            .map_err(|failure| format!("failed to listen on {address}: {failure}"))?;
+        let failed = |failure| format!("failed to listen on {address}: {failure}");
+        let listener = listen(address).await.map_err(failed)?;
         tokio::spawn(operator::manager::http::serve(listener, metrics.clone()));
     }
     let install_crd = flags.install_crd;
@@ -339,12 +341,8 @@ fn resolve_cluster_domain(named: Option<String>) -> String {
 async fn shutdown_signal() {
     let interrupt = tokio::signal::ctrl_c();
     let terminate = async {
-        match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
-            Ok(mut signal) => {
-                signal.recv().await;
-            }
-            Err(_) => std::future::pending().await,
-        }
+        let Ok(mut terminations) = signal(SignalKind::terminate()) else { return pending().await };
+        terminations.recv().await;
     };
     tokio::select! {
         _ = interrupt => {}

@@ -30,11 +30,8 @@ pub struct TlsSummary {
 
 pub(super) fn member_tls_summary(observed: &Observed, ordinal: u32) -> Option<TlsSummary> {
     let pod = observed.pods.get(&ordinal)?;
-    (pod.tls.is_some() || pod.accepted.is_some()).then(|| TlsSummary {
-        signer: None,
-        not_after: None,
-        trusts: pod.accepted.clone(),
-    })
+    let uses_tls = pod.tls.is_some() || pod.accepted.is_some();
+    uses_tls.then(|| TlsSummary { signer: None, not_after: None, trusts: pod.accepted.clone() })
 }
 
 /// Performs a new TLS handshake with each member and adds the presented certificate to `explanation`.

@@ -150,10 +150,8 @@ async fn load_stores(client: &Client, namespace: &str) -> Result<ObjectCaches, E
 /// an empty store that never becomes ready, just as the running operator would have.
 async fn load_users(client: &Client, namespace: &str) -> Store<EtcdUser> {
     let api: Api<EtcdUser> = Api::namespaced(client.clone(), namespace);
-    match api.list(&ListParams::default()).await {
-        Ok(list) => store_from_objects(list.items),
-        Err(_) => reflector::store().0,
-    }
+    let users = api.list(&ListParams::default()).await;
+    users.map_or_else(|_| reflector::store().0, |list| store_from_objects(list.items))
 }
 
 /// Lists the namespace's EtcdBackups and backup pods. Failures are treated as empty lists.
@@ -168,13 +166,10 @@ async fn load_backups(client: &Client, namespace: &str) -> LatestBackupTracker {
     latest
 }
 
-async fn load_store<K>(
+async fn load_store<K: NamespacedResource + 'static>(
     client: &Client,
     namespace: &str,
-) -> Result<Store<CompressedObject<K>>, ExplainFailed>
-where
-    K: NamespacedResource + 'static,
-{
+) -> Result<Store<CompressedObject<K>>, ExplainFailed> {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
     let list = api.list(&ListParams::default().labels(MANAGED_BY_SELECTOR)).await;
     let list = list.map_err(wrap_read_error(format!("{} in {namespace}", K::plural(&()))))?;
@@ -182,10 +177,9 @@ where
     Ok(store_from_objects(list.items.iter().map(|it| packer.pack(it))))
 }
 
-fn store_from_objects<K>(objects: impl IntoIterator<Item = K>) -> Store<K>
-where
-    K: Lookup<DynamicType = ()> + Clone + 'static,
-{
+fn store_from_objects<K: Lookup<DynamicType = ()> + Clone + 'static>(
+    objects: impl IntoIterator<Item = K>,
+) -> Store<K> {
     let (store, mut writer) = reflector::store();
     writer.apply_watcher_event(&watcher::Event::Init);
     for object in objects {

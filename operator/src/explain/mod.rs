@@ -169,31 +169,28 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
     let external = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
     let external =
         external.map(|member| summarize_external_member(desired, observed, &gate, member));
-    ordinals
-        .into_iter()
-        .map(|ordinal| {
-            let member = known.get(&ordinal).copied();
-            MemberSummary {
-                name: identity.member_name(ordinal),
-                id: member.map(|(id, _)| format!("{id:x}")),
-                role: match member {
-                    Some((_, true)) => "learner",
-                    Some((_, false)) => "voter",
-                    None if list.is_empty() => "unknown",
-                    None => "no member",
-                },
-                says: describe_member_status(observed, ordinal),
-                has_query_failed: (observed.pods.get(&ordinal))
-                    .filter(|pod| pod.running && !pod.terminating && pod.trouble.is_none())
-                    .map(|_| observed.reports.get(&ordinal).is_some_and(Result::is_err)),
-                healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
-                pod: describe_pod(observed, ordinal),
-                volume: describe_pvc(observed, ordinal),
-                tls: certificates::member_tls_summary(observed, ordinal),
-            }
-        })
-        .chain(external)
-        .collect()
+    let managed = ordinals.into_iter().map(|ordinal| {
+        let member = known.get(&ordinal).copied();
+        MemberSummary {
+            name: identity.member_name(ordinal),
+            id: member.map(|(id, _)| format!("{id:x}")),
+            role: match member {
+                Some((_, true)) => "learner",
+                Some((_, false)) => "voter",
+                None if list.is_empty() => "unknown",
+                None => "no member",
+            },
+            says: describe_member_status(observed, ordinal),
+            has_query_failed: (observed.pods.get(&ordinal))
+                .filter(|pod| pod.running && !pod.terminating && pod.trouble.is_none())
+                .map(|_| observed.reports.get(&ordinal).is_some_and(Result::is_err)),
+            healthy: member.filter(|(_, learner)| !learner).map(|(id, _)| gate.is_healthy(id)),
+            pod: describe_pod(observed, ordinal),
+            volume: describe_pvc(observed, ordinal),
+            tls: certificates::member_tls_summary(observed, ordinal),
+        }
+    });
+    managed.chain(external).collect()
 }
 
 fn summarize_external_member(
@@ -301,11 +298,8 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     }
     notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
     if desired.paused {
-        let next = plan
-            .on_hold
-            .as_ref()
-            .map(|next| format!(". Without the pause, the operator would {next}"));
-        let next = next.unwrap_or_default();
+        let describe = |next| format!(". Without the pause, the operator would {next}");
+        let next = plan.on_hold.as_ref().map(describe).unwrap_or_default();
         notes.push(format!(
             "the cluster is paused: the operator changes no members until you remove the \
              annotation {PAUSED_ANNOTATION}{next}"

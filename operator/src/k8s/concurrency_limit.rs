@@ -112,18 +112,14 @@ mod tests {
             let request = Request::get(uri).body(()).expect("a request");
             service.clone().oneshot(request)
         };
-        let all = tokio::spawn(join_all(
-            (0..3 * MAX_CONCURRENT_REQUESTS).map(|_| send("/api/v1/pods/demo-0")),
-        ));
+        let requests = (0..3 * MAX_CONCURRENT_REQUESTS).map(|_| send("/api/v1/pods/demo-0"));
+        let all = tokio::spawn(join_all(requests));
         tokio::task::yield_now().await;
         let lease = send("/apis/coordination.k8s.io/v1/namespaces/default/leases/etcd-operator");
         let renewed = timeout(Duration::from_millis(1500), lease).await;
         assert!(renewed.is_ok_and(|response| response.is_ok()), "the Lease request was queued");
         assert!(all.await.expect("answers").iter().all(Result::is_ok));
-        assert_eq!(
-            counters.1.load(SeqCst),
-            MAX_CONCURRENT_REQUESTS + 1,
-            "the limit plus the Lease"
-        );
+        let peak = counters.1.load(SeqCst);
+        assert_eq!(peak, MAX_CONCURRENT_REQUESTS + 1, "the limit plus the Lease");
     }
 }

@@ -44,11 +44,8 @@ pub fn to_thousandths(quantity: &Quantity) -> Option<i128> {
     let power = 10_i128.pow(power);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    if !digits(whole)
-        || !digits(fraction)
-        || whole.len() + fraction.len() == 0
-        || fraction.len() > 15
-    {
+    let is_number = digits(whole) && digits(fraction) && whole.len() + fraction.len() > 0;
+    if !is_number || fraction.len() > 15 {
         return None;
     }
     let whole: i128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };

@@ -81,27 +81,22 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
         "/readyz" => {
             let (state, problem) = (metrics.operator_state(), metrics.crd_problem());
             let has_crds = problem.as_ref().is_none_or(|it| !it.is_missing);
-            let code = if state.is_ready() && has_crds {
-                StatusCode::OK
-            } else {
-                StatusCode::SERVICE_UNAVAILABLE
-            };
+            let is_ready = state.is_ready() && has_crds;
+            let code = if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
             let problem = problem.map(|it| format!("{}\n", it.why)).unwrap_or_default();
             (code, TEXT_CONTENT_TYPE, format!("{}\n{problem}", readiness_message(&state)))
         }
         "/metrics" => match metrics.encode_text() {
             Ok(text) => (StatusCode::OK, PROMETHEUS_CONTENT_TYPE, text),
-            Err(error) => (
-                StatusCode::INTERNAL_SERVER_ERROR,
-                TEXT_CONTENT_TYPE,
-                format!("failed to write the metrics: {error}\n"),
-            ),
+            Err(error) => {
+                let body = format!("failed to write the metrics: {error}\n");
+                (StatusCode::INTERNAL_SERVER_ERROR, TEXT_CONTENT_TYPE, body)
+            }
         },
-        _ => (
-            StatusCode::NOT_FOUND,
-            TEXT_CONTENT_TYPE,
-            "not found; available paths are /metrics, /healthz and /readyz\n".to_owned(),
-        ),
+        _ => {
+            let body = "not found; available paths are /metrics, /healthz and /readyz\n";
+            (StatusCode::NOT_FOUND, TEXT_CONTENT_TYPE, body.to_owned())
+        }
     }
 }
 

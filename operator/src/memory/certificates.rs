@@ -70,13 +70,8 @@ impl ReconcileMemory {
             (false, true) => SIGNING_POLL_INTERVAL,
         };
         let time = if settled { time.min(validity) } else { time };
-        let now = Instant::now();
-        let cached = CachedCertificates {
-            fingerprint,
-            until: now + time,
-            seen: now,
-            certificates: certificates.clone(),
-        };
+        let (seen, certificates) = (Instant::now(), certificates.clone());
+        let cached = CachedCertificates { fingerprint, until: seen + time, seen, certificates };
         self.with_cluster_memory(cluster, |state| state.certificates = Some(cached));
     }
 }

@@ -31,11 +31,8 @@ impl ReconcileMemory {
 
     /// Records a rejected write as its operation and the API server's message.
     pub fn record_rejected_write(&self, cluster: &EtcdCluster, write: (String, String)) {
-        let rejected = RejectedWrite {
-            spec: DesiredStateVersion::from_cluster(cluster),
-            write,
-            at: Instant::now(),
-        };
+        let spec = DesiredStateVersion::from_cluster(cluster);
+        let rejected = RejectedWrite { spec, write, at: Instant::now() };
         self.with_cluster_memory(cluster, |state| state.rejected = Some(Box::new(rejected)));
     }
 }

@@ -111,9 +111,8 @@ impl ReconcileMemory {
     /// Whether a recent API server response confirms that the spec of the cached `cluster` is still current.
     #[must_use]
     pub fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
-        self.read_recent_cluster_response(cluster, |it| {
-            it.spec == DesiredStateVersion::from_cluster(cluster)
-        }) == Some(true)
+        let spec = DesiredStateVersion::from_cluster(cluster);
+        self.read_recent_cluster_response(cluster, |it| it.spec == spec) == Some(true)
     }
 
     fn read_recent_cluster_response<T>(

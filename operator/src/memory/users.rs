@@ -54,9 +54,7 @@ impl ReconcileMemory {
             UserSyncOutcome::Settled => SYNCED_USERS_RECHECK_INTERVAL,
             UserSyncOutcome::Unsettled => USER_SYNC_RETRY_INTERVAL,
         };
-        let until = Instant::now() + time;
-        self.with_cluster_memory(cluster, |state| {
-            state.users = Some(LastUsersCheck { fingerprint, until })
-        });
+        let check = LastUsersCheck { fingerprint, until: Instant::now() + time };
+        self.with_cluster_memory(cluster, |state| state.users = Some(check));
     }
 }

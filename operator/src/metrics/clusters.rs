@@ -123,11 +123,8 @@ impl ClusterCollector {
 
 impl CollectorState {
     fn series_entry(&mut self, key: ClusterKey) -> &mut ClusterSeries {
-        self.clusters.entry(key).or_insert_with(|| ClusterSeries {
-            success: Instant::now(),
-            failure: None,
-            gauges: None,
-        })
+        let new_series = || ClusterSeries { success: Instant::now(), failure: None, gauges: None };
+        self.clusters.entry(key).or_insert_with(new_series)
     }
 
     fn prune_deleted_clusters(&mut self) {
@@ -155,13 +152,11 @@ impl ClusterGauges {
             *members.entry((role, member.healthy)).or_default() += 1;
         }
         let (backup, tls) = (status.backup.as_ref(), status.tls.as_ref());
+        let waiting = plan.waiting.as_ref().map(|waiting| waiting.reason());
         Self {
             desired_size: desired.size,
             phase: format!("{:?}", status.phase),
-            waiting: match desired.paused {
-                true => Some("Paused"),
-                false => plan.waiting.as_ref().map(|waiting| waiting.reason()),
-            },
+            waiting: if desired.paused { Some("Paused") } else { waiting },
             quorum_margin: quorum_margin(desired, observed, status),
             members,
             learner_lag: learner_lag(desired, observed),
@@ -213,15 +208,12 @@ fn quorum_margin(
 fn learner_lag(desired: &Desired, observed: &Observed) -> BTreeMap<String, u64> {
     let leader = observed.leader().and_then(|id| observed.report_by_id(id));
     let committed = leader.map_or(0, |leader| leader.raft_index);
-    let reports = observed.reports.iter();
-    reports
-        .filter_map(|(ordinal, report)| Some((ordinal, report.as_ref().ok()?)))
-        .filter(|(_, report)| report.learner)
-        .map(|(ordinal, report)| {
-            let lag = committed.saturating_sub(report.applied_index);
-            (desired.identity.member_name(*ordinal), lag)
-        })
-        .collect()
+    let lags = observed.reports.iter().filter_map(|(ordinal, report)| {
+        let learner = report.as_ref().ok().filter(|report| report.learner)?;
+        let lag = committed.saturating_sub(learner.applied_index);
+        Some((desired.identity.member_name(*ordinal), lag))
+    });
+    lags.collect()
 }
 
 fn cluster_key(cluster: &EtcdCluster) -> ClusterKey {
@@ -280,11 +272,8 @@ impl Collector for ClusterCollector {
             "Requested number of members",
             &samples_if_observed(|gauges| single_sample(f64::from(gauges.desired_size))),
         )?;
-        family(
-            "cluster_members",
-            "Members by role and health",
-            &samples_if_observed(member_samples),
-        )?;
+        let members = samples_if_observed(member_samples);
+        family("cluster_members", "Members by role and health", &members)?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",

@@ -120,25 +120,16 @@ impl Default for Metrics {
         let leading = Gauge::default();
         let mut registry = Registry::with_prefix("etcd_operator");
         registry.register_collector(Box::new(Arc::clone(&clusters)));
-        registry.register(
-            "action_duration_seconds",
-            "Duration of actions on clusters",
-            actions.clone(),
-        );
+        let help = "Duration of actions on clusters";
+        registry.register("action_duration_seconds", help, actions.clone());
         registry.register("pass_duration_seconds", "Duration of reconciles", reconciles.clone());
         registry.register("errors", "Failed reconciles and actions, by class", errors.clone());
-        registry.register(
-            "api_requests",
-            "Requests to the API server, by method and status code",
-            requests.clone(),
-        );
+        let help = "Requests to the API server, by method and status code";
+        registry.register("api_requests", help, requests.clone());
         registry.register("leading", "1 while this operator is the leader", leading.clone());
         let crds = Family::default();
-        registry.register(
-            "crd_up_to_date",
-            "1 if the CustomResourceDefinition is installed and up to date, otherwise 0",
-            crds.clone(),
-        );
+        let help = "1 if the CustomResourceDefinition is installed and up to date, otherwise 0";
+        registry.register("crd_up_to_date", help, crds.clone());
         Self(Arc::new(MetricsInner {
             clusters,
             actions,
