@@ -24,10 +24,8 @@ impl FaultTargetValidator {
     /// Checks that the target of a fault instruction can exist. Also updates the maximum possible number of pods.
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
-            Instruction::Do(Action::User(action))
-                if action.is_kind(&CREATE) || action.is_kind(&SCALE) =>
-            {
-                self.pods = self.pods.map(|pods| pods.max(action.number()));
+            Instruction::Do(Action::User(it)) if it.is_kind(&CREATE) || it.is_kind(&SCALE) => {
+                self.pods = self.pods.map(|pods| pods.max(it.number()));
             }
             Instruction::Do(Action::User(_)) => self.pods = None,
             Instruction::Do(Action::Strike(scheduled)) => {
@@ -48,12 +46,8 @@ impl FaultTargetValidator {
             let is_the_same =
                 one == other && matches!(one, FaultTarget::Leader | FaultTarget::Ordinal(_));
             let why = "this fault needs two different members, such as `the leader and a follower`";
-            require_or_error(
-                !is_the_same
-                    && !one.selects_multiple_members()
-                    && !other.selects_multiple_members(),
-                why,
-            )?;
+            let has_group = one.selects_multiple_members() || other.selects_multiple_members();
+            require_or_error(!is_the_same && !has_group, why)?;
         }
         let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
         fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {

@@ -26,10 +26,6 @@ pub struct UnclosedDelimiter {
 ///
 /// `:` and `,` are separate words, and `#` starts a comment. Text in straight or curly double quotes is one word, as is
 /// a YAML mapping in braces. A size such as `512MiB` is two words.
-///
-/// # Errors
-///
-/// Fails if a quote or a brace is not closed.
 pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
     let chars: Vec<char> = line.chars().collect();
     let mut words = Vec::new();
@@ -58,9 +54,8 @@ fn find_closing_quote(chars: &[char], open: usize) -> Result<usize, UnclosedDeli
     // Curly quotes may appear inside straight quotes.
     let same = chars[after..].iter().position(|c| *c == chars[open]);
     let same = same.filter(|_| chars[open] == '"');
-    same.or_else(|| chars[after..].iter().position(|c| is_quote(*c)))
-        .map(|found| after + found)
-        .ok_or(unclosed)
+    let found = same.or_else(|| chars[after..].iter().position(|c| is_quote(*c)));
+    found.map(|found| after + found).ok_or(unclosed)
 }
 
 /// Returns the index of the brace that closes a flow-style YAML mapping, ignoring braces in quoted strings.

@@ -16,7 +16,6 @@ pub struct NamedScenario {
 /// The name and text of each built-in scenario, sorted by file name. `build.rs` generates the list.
 static BUILT_IN_SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
-/// The reason why a scenario could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     #[error("{0}")]
@@ -114,10 +113,9 @@ mod tests {
     #[test]
     fn every_file_in_the_folder_is_built_in() {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/files");
-        let mut names: Vec<String> = fs::read_dir(folder)
-            .expect("the folder is there")
-            .map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned())
-            .collect();
+        let entries = fs::read_dir(folder).expect("the folder is there");
+        let names = entries.map(|entry| entry.expect("readable").file_name());
+        let mut names: Vec<String> = names.map(|it| it.to_string_lossy().into_owned()).collect();
         names.sort();
         let built_in: Vec<String> =
             BUILT_IN_SCENARIOS.iter().map(|(name, _)| format!("{name}.scenario")).collect();

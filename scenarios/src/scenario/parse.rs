@@ -46,9 +46,8 @@ fn strip_section_colon(mut words: Vec<Word>) -> Vec<Word> {
         let heads = ["step", "finally"];
         !word.quoted && heads.iter().any(|it| it.eq_ignore_ascii_case(&word.text))
     };
-    if words.first().is_some_and(begins)
-        && words.get(1).is_some_and(|it| it.text == ":" && !it.quoted)
-    {
+    let has_colon = words.get(1).is_some_and(|it| it.text == ":" && !it.quoted);
+    if words.first().is_some_and(begins) && has_colon {
         words.remove(1);
     }
     words

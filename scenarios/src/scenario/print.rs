@@ -87,52 +87,49 @@ impl fmt::Display for Action {
 
 impl fmt::Display for Expectation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        use Expectation::*;
         let members = |count: &u32| if *count == 1 { "member" } else { "members" };
         match self {
-            Self::Members { count, within } => {
+            Members { count, within } => {
                 write!(f, "expect {count} {} within {within}", members(count))
             }
-            Self::Stays { count, lasting } => {
+            Stays { count, lasting } => {
                 write!(f, "expect {count} {} for {lasting}", members(count))
             }
-            Self::Beside { count, within } => {
+            Beside { count, within } => {
                 write!(f, "expect the second cluster at size {count} within {within}")
             }
-            Self::BackedUp { within } => write!(f, "expect a complete backup within {within}"),
-            Self::BackupNames { text, within } => {
+            BackedUp { within } => write!(f, "expect a complete backup within {within}"),
+            BackupNames { text, within } => {
                 write!(f, "expect the EtcdBackup mentions \"{text}\" within {within}")
             }
-            Self::Restored { within } => {
-                write!(f, "expect the cluster is restored within {within}")
-            }
-            Self::Tenant { admitted, within } => {
+            Restored { within } => write!(f, "expect the cluster is restored within {within}"),
+            Tenant { admitted, within } => {
                 let what = if *admitted { "can access only its keys" } else { "has no access" };
                 write!(f, "expect the EtcdUser {what} within {within}")
             }
-            Self::BackupReadable => f.write_str("expect the backed-up data is readable"),
-            Self::MomentStored { within } => {
+            BackupReadable => f.write_str("expect the backed-up data is readable"),
+            MomentStored { within } => {
                 write!(f, "expect the restore target is archived within {within}")
             }
-            Self::Drilled { within } => write!(f, "expect a drill passes within {within}"),
-            Self::MomentReadable => f.write_str("expect the restore target is readable"),
-            Self::NothingLeft { within } => write!(f, "expect nothing is left within {within}"),
-            Self::OnlyVolumesLeft { within } => {
+            Drilled { within } => write!(f, "expect a drill passes within {within}"),
+            MomentReadable => f.write_str("expect the restore target is readable"),
+            NothingLeft { within } => write!(f, "expect nothing is left within {within}"),
+            OnlyVolumesLeft { within } => {
                 write!(f, "expect only volumes are left within {within}")
             }
-            Self::Condition { kind, holds, within } => {
+            Condition { kind, holds, within } => {
                 write!(f, "expect {kind} is {holds} within {within}")
             }
-            Self::StatusNames { text, within } => {
+            StatusNames { text, within } => {
                 write!(f, "expect the status mentions \"{text}\" within {within}")
             }
-            Self::NoStall { longest } => {
-                write!(f, "expect no write stalled longer than {longest}")
-            }
-            Self::Oracle { oracle, within } => write!(f, "expect {oracle} within {within}"),
-            Self::WritesReadable => f.write_str("expect every acknowledged write is readable"),
-            Self::SameData => f.write_str("expect all members have the same data"),
-            Self::OwnUntouched => f.write_str("expect the user's own objects are untouched"),
-            Self::NoViolation => f.write_str("expect no invariant was violated"),
+            NoStall { longest } => write!(f, "expect no write stalled longer than {longest}"),
+            Oracle { oracle, within } => write!(f, "expect {oracle} within {within}"),
+            WritesReadable => f.write_str("expect every acknowledged write is readable"),
+            SameData => f.write_str("expect all members have the same data"),
+            OwnUntouched => f.write_str("expect the user's own objects are untouched"),
+            NoViolation => f.write_str("expect no invariant was violated"),
         }
     }
 }

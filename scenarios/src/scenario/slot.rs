@@ -118,10 +118,7 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
             placeholder::check_known(text).map_err(|unknown| unknown.to_string())?;
             Ok(SlotValue::Quoted(text.to_owned()))
         }
-        "yaml" => text
-            .parse::<YamlFlowMapping>()
-            .map(SlotValue::Yaml)
-            .map_err(|invalid| invalid.to_string()),
+        "yaml" => text.parse::<YamlFlowMapping>().map(SlotValue::Yaml).map_err(|it| it.to_string()),
         "nth" => text.parse().map(SlotValue::Nth),
         "call" => text.parse().map(SlotValue::Call),
         "condition" => text.to_ascii_lowercase().parse().map(SlotValue::Condition),
@@ -174,9 +171,8 @@ fn has_or_any_member_suffix(words: &[Word]) -> bool {
 fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
     if has_or_any_member_suffix(words) {
         let preferred = parse_fault_target(&words[..2])?;
-        let role = TargetRole::ALL
-            .into_iter()
-            .find(|role| SlotValue::Member(role.to_strict_target()) == preferred);
+        let is_meant = |role: &TargetRole| SlotValue::Member(role.to_strict_target()) == preferred;
+        let role = TargetRole::ALL.into_iter().find(is_meant);
         return role.map(|role| SlotValue::Member(FaultTarget::OrAny(role))).ok_or_else(|| {
             "`or any member` must follow `the leader`, `a follower`, `a learner` or `a majority`"
                 .to_owned()
@@ -200,11 +196,8 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
         }
         ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
         _ => {
-            return Err(format!(
-                "`{}` is not {}",
-                texts.join(" "),
-                describe_expected_value("member")
-            ));
+            let expected = describe_expected_value("member");
+            return Err(format!("`{}` is not {}", texts.join(" "), expected));
         }
     };
     Ok(SlotValue::Member(target))

@@ -105,12 +105,10 @@ impl ScenarioState {
     pub fn apply_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(action)) => (action.row.tell)(self, action),
-            Instruction::Do(Action::Strike(scheduled)) if scheduled.fault.target().is_some() => {
+            Instruction::Do(Action::Strike(it)) if it.fault.target().is_some() => {
                 self.require_cluster().map(drop)
             }
-            Instruction::Do(Action::Strike(scheduled))
-                if scheduled.fault.traffic_factor().is_some() =>
-            {
+            Instruction::Do(Action::Strike(it)) if it.fault.traffic_factor().is_some() => {
                 self.require_traffic()
             }
             Instruction::Do(Action::Strike(_) | Action::Wait(_) | Action::Heal) => Ok(()),
@@ -189,21 +187,22 @@ impl ScenarioState {
     }
 
     fn apply_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
+        use Expectation::*;
         match expectation {
-            Expectation::Beside { count, .. } => {
+            Beside { count, .. } => {
                 let size = self.require_second_cluster()?;
                 let why = format!(
                     "the second cluster's desired size is {size} at this point, not {count}"
                 );
                 require_or_error(*count == size, &why)
             }
-            Expectation::Members { count, .. } => {
+            Members { count, .. } => {
                 self.check_expected_size(*count)?;
                 (self.least, self.claims_go) = (*count, false);
                 Ok(())
             }
-            Expectation::Stays { count, .. } => self.check_expected_size(*count),
-            Expectation::Tenant { admitted, .. } => {
+            Stays { count, .. } => self.check_expected_size(*count),
+            Tenant { admitted, .. } => {
                 self.require_cluster()?;
                 if *admitted || self.tenant.is_none() {
                     return self.require_etcd_user();
@@ -211,56 +210,47 @@ impl ScenarioState {
                 let why = "the EtcdUser still exists: add `delete the EtcdUser` first";
                 require_or_error(self.tenant == Some(false), why)
             }
-            Expectation::Oracle { .. } => {
-                self.require_unscripted().and(self.require_cluster().map(drop))
-            }
-            Expectation::NothingLeft { .. } => self.require_deleted(VolumeRetention::Deleted),
-            Expectation::OnlyVolumesLeft { .. } => self.require_deleted(VolumeRetention::Kept),
-            Expectation::Condition { .. } | Expectation::StatusNames { .. } => {
-                self.require_cluster().map(drop)
-            }
-            Expectation::BackedUp { .. }
-            | Expectation::BackupNames { .. }
-            | Expectation::BackupReadable
-            | Expectation::Restored { .. }
-            | Expectation::Drilled { .. }
-            | Expectation::MomentStored { .. }
-            | Expectation::MomentReadable => self.validate_backup_expectation(expectation),
-            Expectation::NoStall { .. } | Expectation::WritesReadable => {
-                self.require_traffic_and_members()
-            }
-            Expectation::SameData => {
+            Oracle { .. } => self.require_unscripted().and(self.require_cluster().map(drop)),
+            NothingLeft { .. } => self.require_deleted(VolumeRetention::Deleted),
+            OnlyVolumesLeft { .. } => self.require_deleted(VolumeRetention::Kept),
+            Condition { .. } | StatusNames { .. } => self.require_cluster().map(drop),
+            BackedUp { .. }
+            | BackupNames { .. }
+            | BackupReadable
+            | Restored { .. }
+            | Drilled { .. }
+            | MomentStored { .. }
+            | MomentReadable => self.validate_backup_expectation(expectation),
+            NoStall { .. } | WritesReadable => self.require_traffic_and_members(),
+            SameData => {
                 let why = "there are no members to compare while the cluster is at size 0";
                 require_or_error(self.require_cluster()? > 0, why)
             }
-            Expectation::OwnUntouched => require_or_error(
+            OwnUntouched => require_or_error(
                 !self.own.is_empty(),
                 "the user owns no objects at this point: add `a ConfigMap named NAME exists` first",
             ),
-            Expectation::NoViolation => Ok(()),
+            NoViolation => Ok(()),
         }
     }
 
     /// Checks that the backup, drill or restore that `expectation` refers to was requested earlier.
     fn validate_backup_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
+        use Expectation::*;
         match expectation {
-            Expectation::BackedUp { .. }
-            | Expectation::BackupNames { .. }
-            | Expectation::BackupReadable
-                if !self.backed_up =>
-            {
+            BackedUp { .. } | BackupNames { .. } | BackupReadable if !self.backed_up => {
                 let fix = "add `back up the cluster` first";
                 Err(format!("no backup was requested before this point: {fix}"))
             }
-            Expectation::BackupReadable => self.require_cluster().map(drop),
-            Expectation::Drilled { .. } => {
+            BackupReadable => self.require_cluster().map(drop),
+            Drilled { .. } => {
                 let size = self.require_cluster()?;
                 require_or_error(size > 0, "nothing is backed up while the cluster is at size 0")?;
                 let why = "no drills are scheduled at this point: add `schedule backups and \
                            drills every 2m` first";
                 require_or_error(self.has_drills, why)
             }
-            Expectation::MomentStored { .. } => {
+            MomentStored { .. } => {
                 self.require_cluster()?;
                 let why = "no restore target was recorded before this point: add `record a restore \
                            target` first";
@@ -268,10 +258,8 @@ impl ScenarioState {
                 self.moment = Some(RestoreTargetStage::Stored);
                 Ok(())
             }
-            Expectation::MomentReadable => {
-                self.require_cluster().and(self.require_restore_target())
-            }
-            Expectation::Restored { .. } => {
+            MomentReadable => self.require_cluster().and(self.require_restore_target()),
+            Restored { .. } => {
                 let why = "no restore was requested before this point: add `restore the cluster \
                            in place` first";
                 require_or_error(self.goes_back, why)
@@ -283,10 +271,8 @@ impl ScenarioState {
     /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
-        require_or_error(
-            count == size,
-            &format!("the cluster's desired size is {size} at this point, not {count}"),
-        )?;
+        let why = format!("the cluster's desired size is {size} at this point, not {count}");
+        require_or_error(count == size, &why)?;
         require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
         let why = "the cluster still has external members at this point: add `remove the external members` first";
         require_or_error(!self.guest || size == 0, why)

@@ -98,9 +98,7 @@ fn patterns_matching_until_error(
     mismatch: &SentenceMismatch,
     place: FileSection,
 ) -> Vec<String> {
-    canonical_sentences()
-        .filter(|sentence| sentence.places.contains(&place))
-        .filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at)
-        .map(|sentence| format_pattern(&sentence.form))
-        .collect()
+    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&place));
+    let matching = here.filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at);
+    matching.map(|sentence| format_pattern(&sentence.form)).collect()
 }

@@ -29,10 +29,8 @@ pub static RESUME: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
         let was_paused = std::mem::replace(&mut state.paused, false);
-        require_or_error(
-            was_paused,
-            "the cluster is not paused at this point: add `pause the cluster` first",
-        )
+        let why = "the cluster is not paused at this point: add `pause the cluster` first";
+        require_or_error(was_paused, why)
     },
     act: |user, cluster, _| Box::pin(user.annotate_cluster(&cluster.name, PAUSED_ANNOTATION, None)),
     ..ACTION_DEFAULTS

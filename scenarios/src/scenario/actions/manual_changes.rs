@@ -131,10 +131,8 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
     meaning: "the administrator removes the pod quota",
     tell: |state, _| {
         let first = SET_POD_QUOTA.words;
-        require_or_error(
-            state.fits,
-            &format!("there is no pod quota at this point: add `{first}` first"),
-        )?;
+        let why = format!("there is no pod quota at this point: add `{first}` first");
+        require_or_error(state.fits, &why)?;
         state.fits = false;
         Ok(())
     },

@@ -123,56 +123,41 @@ impl UserAction {
     /// Returns the numeric argument. The parser guarantees that every slot has a value.
     #[must_use]
     pub fn number(&self) -> u32 {
-        self.first_matching_argument(
-            |it| if let SlotValue::Number(it) = it { Some(*it) } else { None },
-        )
-        .unwrap_or(0)
+        self.find_argument(|it| if let SlotValue::Number(it) = it { Some(*it) } else { None })
+            .unwrap_or(0)
     }
 
     #[must_use]
     pub fn duration_arg(&self) -> Span {
-        let span = self.first_matching_argument(|it| {
-            if let SlotValue::Span(it) = it { Some(*it) } else { None }
-        });
-        span.unwrap_or(Span::SECOND)
+        self.find_argument(|it| if let SlotValue::Span(it) = it { Some(*it) } else { None })
+            .unwrap_or(Span::SECOND)
     }
 
     #[must_use]
     pub fn version(&self) -> Option<EtcdVersion> {
-        self.first_matching_argument(
-            |it| if let SlotValue::Version(it) = it { Some(*it) } else { None },
-        )
+        self.find_argument(|it| if let SlotValue::Version(it) = it { Some(*it) } else { None })
     }
 
     pub(crate) fn annotation_key(&self) -> &str {
-        self.first_matching_argument(|it| {
-            if let SlotValue::Text(it) = it { Some(it.as_str()) } else { None }
-        })
-        .unwrap_or("")
+        self.find_argument(|it| if let SlotValue::Text(it) = it { Some(it) } else { None })
+            .map_or("", String::as_str)
     }
 
     pub(crate) fn annotation_value(&self) -> &str {
-        self.first_matching_argument(|it| {
-            if let SlotValue::Quoted(it) = it { Some(it.as_str()) } else { None }
-        })
-        .unwrap_or("")
+        self.find_argument(|it| if let SlotValue::Quoted(it) = it { Some(it) } else { None })
+            .map_or("", String::as_str)
     }
 
     /// Returns the YAML argument: a patch or a manifest.
     pub(crate) fn yaml_argument(&self) -> &YamlFlowMapping {
         static EMPTY_YAML: LazyLock<YamlFlowMapping> =
             LazyLock::new(|| serde_json::json!({}).into());
-        self.first_matching_argument(
-            |it| if let SlotValue::Yaml(it) = it { Some(it) } else { None },
-        )
-        .unwrap_or(&EMPTY_YAML)
+        self.find_argument(|it| if let SlotValue::Yaml(it) = it { Some(it) } else { None })
+            .unwrap_or(&EMPTY_YAML)
     }
 
-    fn first_matching_argument<'a, T>(
-        &'a self,
-        is_it: impl Fn(&'a SlotValue) -> Option<T>,
-    ) -> Option<T> {
-        self.values.iter().find_map(is_it)
+    fn find_argument<'a, T>(&'a self, pick: impl Fn(&'a SlotValue) -> Option<T>) -> Option<T> {
+        self.values.iter().find_map(pick)
     }
 
     #[must_use]

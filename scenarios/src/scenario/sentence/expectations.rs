@@ -11,10 +11,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect <size> members|member within <duration>",
         "the cluster has this many healthy voters, all agree on the membership, and the status \
          matches",
-        |values| {
-            count_and_duration_arguments(values)
-                .map(|(count, within)| Expectation::Members { count, within })
-        },
+        |values| build_with_count(values, |count, within| Expectation::Members { count, within }),
     ),
     expectation_with_args(
         "expect <size> members|member",
@@ -27,18 +24,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect <size> members|member for <duration>",
         "the cluster keeps this many healthy voters, unchanged for the whole duration",
-        |values| {
-            count_and_duration_arguments(values)
-                .map(|(count, lasting)| Expectation::Stays { count, lasting })
-        },
+        |values| build_with_count(values, |count, lasting| Expectation::Stays { count, lasting }),
     ),
     expectation_with_args(
         "expect the second cluster at size <size> within <duration>",
         "the second cluster has this many healthy voters, and its status matches",
-        |values| {
-            count_and_duration_arguments(values)
-                .map(|(count, within)| Expectation::Beside { count, within })
-        },
+        |values| build_with_count(values, |count, within| Expectation::Beside { count, within }),
     ),
     expectation_with_args(
         "expect nothing is left within <duration>",
@@ -73,10 +64,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
         "the message of the most recently requested EtcdBackup contains this text",
-        |values| {
-            text_and_duration_arguments(values)
-                .map(|(text, within)| Expectation::BackupNames { text, within })
-        },
+        |values| build_with_text(values, |text, within| Expectation::BackupNames { text, within }),
     ),
     expectation_with_args(
         "expect the cluster is restored within <duration>",
@@ -107,10 +95,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect the status mentions <title> within <duration>",
         "the reason or message of a status condition contains this text",
-        |values| {
-            text_and_duration_arguments(values)
-                .map(|(text, within)| Expectation::StatusNames { text, within })
-        },
+        |values| build_with_text(values, |text, within| Expectation::StatusNames { text, within }),
     ),
     expectation_with_args(
         "expect no write stalled longer than <duration>",
@@ -204,8 +189,11 @@ fn build_oracle_expectation(oracle: Oracle, values: &[SlotValue]) -> Option<Expe
     only_duration_argument(values).map(|within| Expectation::Oracle { oracle, within })
 }
 
-fn count_and_duration_arguments(values: &[SlotValue]) -> Option<(u32, chaos::Span)> {
-    if let [Number(count), Span(span)] = values { Some((*count, *span)) } else { None }
+fn build_with_count(
+    values: &[SlotValue],
+    build: fn(u32, chaos::Span) -> Expectation,
+) -> Option<Expectation> {
+    if let [Number(count), Span(span)] = values { Some(build(*count, *span)) } else { None }
 }
 
 fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
@@ -217,6 +205,9 @@ fn parse_etcd_user_access(values: &[SlotValue], admitted: bool) -> Option<Expect
     only_duration_argument(values).map(|within| Expectation::Tenant { admitted, within })
 }
 
-fn text_and_duration_arguments(values: &[SlotValue]) -> Option<(String, chaos::Span)> {
-    if let [Text(text), Span(span)] = values { Some((text.clone(), *span)) } else { None }
+fn build_with_text(
+    values: &[SlotValue],
+    build: fn(String, chaos::Span) -> Expectation,
+) -> Option<Expectation> {
+    if let [Text(text), Span(span)] = values { Some(build(text.clone(), *span)) } else { None }
 }

@@ -6,7 +6,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_argument};
 use crate::scenario::{
-    Cluster, EnvironmentSetting, Traffic, VolumeRetention, kubernetes_setup,
+    Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, kubernetes_setup,
     slot::SlotValue::{self, Number, Seed, Text, Version},
 };
 
@@ -90,9 +90,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     header_line_with_args(
         "there are <nodes> worker nodes",
         "from 2 to 9; 3 by default",
-        |values| {
-            only_number_argument(values).map(EnvironmentSetting::Nodes).map(Statement::Environment)
-        },
+        |values| number_setting(values, EnvironmentSetting::Nodes),
     ),
     header_line_without_args(
         "worker nodes have the taint dedicated=etcd : NoSchedule",
@@ -102,47 +100,27 @@ pub(super) static SENTENCES: &[Sentence] = &[
     header_line_with_args(
         "clock skew is up to <duration>",
         "some clocks run ahead and some behind; kubelets use these clocks for the timestamps in pod status",
-        |values| {
-            only_duration_argument(values)
-                .map(EnvironmentSetting::ClockSkew)
-                .map(Statement::Environment)
-        },
+        |values| span_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(
         "Kubernetes is <factor> times slower",
         "controllers, the scheduler and kubelets react later; by default a pod starts in about a second",
-        |values| {
-            only_number_argument(values)
-                .map(EnvironmentSetting::KubernetesSlowdown)
-                .map(Statement::Environment)
-        },
+        |values| number_setting(values, EnvironmentSetting::KubernetesSlowdown),
     ),
     header_line_with_args(
         "DNS answers are cached for <duration>",
         "also caches NXDOMAIN answers; by default nothing is cached",
-        |values| {
-            only_duration_argument(values)
-                .map(EnvironmentSetting::DnsCache)
-                .map(Statement::Environment)
-        },
+        |values| span_setting(values, EnvironmentSetting::DnsCache),
     ),
     header_line_with_args(
         "network latency is up to <duration>",
         "sets the maximum one-way latency (default 1ms); the minimum is a fifth of that",
-        |values| {
-            only_duration_argument(values)
-                .map(EnvironmentSetting::Latency)
-                .map(Statement::Environment)
-        },
+        |values| span_setting(values, EnvironmentSetting::Latency),
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
         "time to upload or download a snapshot; a manifest or log file takes 1% of this time",
-        |values| {
-            only_duration_argument(values)
-                .map(EnvironmentSetting::SnapshotTransfer)
-                .map(Statement::Environment)
-        },
+        |values| span_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(
         "two operators share a Lease",
@@ -174,8 +152,12 @@ fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<State
     Some(Statement::Cluster(cluster))
 }
 
-fn only_number_argument(values: &[SlotValue]) -> Option<u32> {
-    if let [Number(number)] = values { Some(*number) } else { None }
+fn number_setting(values: &[SlotValue], make: fn(u32) -> EnvironmentSetting) -> Option<Statement> {
+    if let [Number(number)] = values { Some(Statement::Environment(make(*number))) } else { None }
+}
+
+fn span_setting(values: &[SlotValue], make: fn(Span) -> EnvironmentSetting) -> Option<Statement> {
+    only_duration_argument(values).map(make).map(Statement::Environment)
 }
 
 fn only_text_argument(values: &[SlotValue]) -> Option<String> {

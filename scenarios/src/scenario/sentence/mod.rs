@@ -128,10 +128,8 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
     let sentences = aliases().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
-        Some((
-            form,
-            Sentence::new(alias, places, "older wording of the sentence above", make.clone()),
-        ))
+        let meaning = "older wording of the sentence above";
+        Some((form, Sentence::new(alias, places, meaning, make.clone())))
     });
     sentences.collect()
 });

@@ -9,7 +9,7 @@ use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_ar
 use crate::scenario::{
     Action, actions,
     actions::{action_definitions, external::CREATE_USER_OBJECT},
-    slot::{SlotValue, SlotValue::Text},
+    slot::SlotValue::{self, Fault, Number, Span, Text},
 };
 
 static SENTENCES: &[Sentence] = &[
@@ -82,17 +82,15 @@ fn parse_step(values: &[SlotValue]) -> Option<Statement> {
 }
 
 fn parse_delayed_fault(values: &[SlotValue]) -> Option<Action> {
-    let [SlotValue::Span(span), SlotValue::Fault(fault)] = values else { return None };
+    let [Span(span), Fault(fault)] = values else { return None };
     let (trigger, fault) = (FaultTrigger::In(*span), *fault);
     Some(Action::Strike(ScheduledFault { trigger, fault }))
 }
 
 fn parse_repeated_fault(values: &[SlotValue]) -> Option<Action> {
     let (span, times, fault) = match values {
-        [SlotValue::Span(span), SlotValue::Fault(fault)] => (span, None, fault),
-        [SlotValue::Span(span), SlotValue::Number(times), SlotValue::Fault(fault)] => {
-            (span, Some(*times), fault)
-        }
+        [Span(span), Fault(fault)] => (span, None, fault),
+        [Span(span), Number(times), Fault(fault)] => (span, Some(*times), fault),
         _ => return None,
     };
     let trigger = FaultTrigger::Every(*span, times);
