@@ -48,12 +48,8 @@ pub(super) fn check_real_time_support(
         EnvironmentSetting::TwoOperators => !runs_our_operator,
         _ => false,
     };
-    match environment.settings().find(is_unsupported) {
-        Some(setting) => {
-            Err(WorldSetupError(format!("--world {world} does not support `{setting}`")))
-        }
-        None => Ok(()),
-    }
+    let Some(setting) = environment.settings().find(is_unsupported) else { return Ok(()) };
+    Err(WorldSetupError(format!("--world {world} does not support `{setting}`")))
 }
 
 #[cfg(all(test, target_os = "linux"))]

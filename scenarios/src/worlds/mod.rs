@@ -101,10 +101,8 @@ fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(KubeConnection::open(options))?);
     let commands = options.commands.as_deref().map(HostCommandTable::from_file).transpose();
-    Ok(PrepareOutcome::Here(PreparedWorld::Kube {
-        options: options.clone(),
-        commands: commands.map_err(WorldSetupError)?.unwrap_or_default(),
-    }))
+    let commands = commands.map_err(WorldSetupError)?.unwrap_or_default();
+    Ok(PrepareOutcome::Here(PreparedWorld::Kube { options: options.clone(), commands }))
 }
 
 #[cfg(target_os = "linux")]
@@ -184,10 +182,6 @@ impl PreparedWorld {
     }
 
     /// Runs a scenario in this world.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the world cannot be set up.
     pub fn run(
         &self,
         request: &RunRequest,

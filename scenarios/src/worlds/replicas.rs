@@ -47,9 +47,8 @@ pub(super) fn start_replicated_operator(
     interceptor: Arc<dyn Interceptor>,
 ) -> OperatorStartResult {
     let failed = |why| world_setup_error("start the operator", why);
-    let first = world
-        .start_intercepted_operator(replica_options(0, 0), Some(interceptor))
-        .map_err(failed)?;
+    let first = world.start_intercepted_operator(replica_options(0, 0), Some(interceptor));
+    let first = first.map_err(failed)?;
     let second = first.start_replica(replica_options(1, 0)).map_err(failed)?;
     let mut tasks = spawn_planted_bug_tasks(world, request, &first);
     let (world, operators) = (world.clone(), [first, second]);

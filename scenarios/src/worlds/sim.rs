@@ -54,7 +54,6 @@ pub fn run(
         let effort = Some(SimulationCost { polls, packets });
         Ok(RunOutcomeWithTrace { trace_hash: Some(simulation.trace.hash()), effort, ..result })
     };
-    simulate_with(options, body)
-        .map_err(|error| WorldSetupError(format!("failed to {error}")))
-        .flatten()
+    let result = simulate_with(options, body);
+    result.map_err(|error| WorldSetupError(format!("failed to {error}"))).flatten()
 }

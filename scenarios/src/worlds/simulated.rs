@@ -321,13 +321,11 @@ impl World for SimulatedWorld {
 }
 
 fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> NodePowerState {
+    use NodePowerState::{KubeletDown, Off, OldFiles, On};
     let state = state.lock();
     let is_active =
         |power: &NodePowerState| state.nodes.iter().any(|it| it.0 == node && it.1 == *power);
-    let worst = [NodePowerState::Off, NodePowerState::KubeletDown, NodePowerState::OldFiles]
-        .into_iter()
-        .find(is_active);
-    worst.unwrap_or(NodePowerState::On)
+    [Off, KubeletDown, OldFiles].into_iter().find(is_active).unwrap_or(On)
 }
 
 async fn start_api_server(

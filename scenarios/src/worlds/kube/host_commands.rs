@@ -121,13 +121,8 @@ impl HostCommandTable {
 
 async fn run_shell(line: &str, env: &CommandEnv) -> io::Result<()> {
     let mut command = Command::new("sh");
-    command
-        .args(["-c", line])
-        .envs(env.iter().map(|(name, value)| (name, value)))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true);
+    command.args(["-c", line]).envs(env.iter().map(|(name, value)| (name, value)));
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
     let output = command.spawn()?.wait_with_output().await?;
     if output.status.success() {
         return Ok(());

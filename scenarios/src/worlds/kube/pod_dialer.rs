@@ -207,10 +207,8 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
         let conditions = endpoint.conditions.as_ref();
         conditions.and_then(|it| it.ready).unwrap_or(true)
     });
-    endpoints
-        .flat_map(|endpoint| &endpoint.addresses)
-        .filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port)))
-        .collect()
+    let addresses = endpoints.flat_map(|endpoint| &endpoint.addresses);
+    addresses.filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port))).collect()
 }
 
 /// Detects whether pod IPs are reachable from this machine. They are if etcd responds at `pod`, or if the connection is

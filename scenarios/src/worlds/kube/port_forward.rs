@@ -72,14 +72,9 @@ impl PortForwarder {
     /// Starts `kubectl port-forward` in a separate task, so that it continues even if one waiting caller times out.
     fn start_kubectl_forward(&self, pod: &str, port: u16) -> PendingForward {
         let mut command = Command::new("kubectl");
-        command
-            .args(&self.arguments)
-            .args(["--address", "127.0.0.1"])
-            .args([format!("pod/{pod}"), format!(":{port}")])
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true);
+        command.args(&self.arguments).args(["--address", "127.0.0.1"]);
+        command.args([format!("pod/{pod}"), format!(":{port}")]).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let started = self.runtime.spawn(async move {
             match timeout(KUBECTL_START_TIMEOUT, spawn_kubectl(command)).await {
                 Ok(result) => result.map_err(|error| match error.kind() {

@@ -77,12 +77,9 @@ async fn run_with_cleanup(
     let mut signals = SignalListener::listen()?;
     let connection = KubeConnection::open(options).await?;
     requirements::check_scenario_requirements(&connection.kube, &scenario.surroundings).await?;
-    let namespace =
-        RunNamespace::use_existing_or_create_temp(&connection.kube, options.namespace.as_deref())
-            .await?;
-    namespace
-        .check_cluster_name_is_free(&scenario.cluster.name, request.adapter.as_deref())
-        .await?;
+    let (given, adapter) = (options.namespace.as_deref(), request.adapter.as_deref());
+    let namespace = RunNamespace::use_existing_or_create_temp(&connection.kube, given).await?;
+    namespace.check_cluster_name_is_free(&scenario.cluster.name, adapter).await?;
     let set_up = tokio::select! {
         set_up = set_up_world(options, commands, &connection, &namespace, request) => set_up,
         () = signals.next() => Err(WorldSetupError("the run was interrupted".to_owned())),
@@ -112,7 +109,7 @@ async fn run_with_cleanup(
         eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
         let cleaned = tokio::select! {
-            cleaned = namespace.clean_up(&scenario.cluster.name, &NON_CLUSTER_PVC_OWNER_NAMES, request.adapter.as_deref()) => cleaned,
+            cleaned = namespace.clean_up(&scenario.cluster.name, &NON_CLUSTER_PVC_OWNER_NAMES, adapter) => cleaned,
             () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
         };
         if let Err(why) = cleaned {

@@ -89,11 +89,9 @@ async fn read_sample(
 ) -> Result<Observation, WorldOperationError> {
     let resource = inspect::status::get_cluster(kube.clone(), namespace, cluster, adapter).await?;
     let pods = inspect::pods::list_member_pods(kube.clone(), namespace, cluster, adapter).await?;
-    Ok(Observation {
-        resource: resource.map(|(resource, _)| resource),
-        pods: pods.into_iter().map(|(pod, _)| pod).collect(),
-        ..Observation::default()
-    })
+    let resource = resource.map(|(resource, _)| resource);
+    let pods = pods.into_iter().map(|(pod, _)| pod).collect();
+    Ok(Observation { resource, pods, ..Observation::default() })
 }
 
 #[derive(Default)]

@@ -38,10 +38,8 @@ impl SimNetworkBridge {
     ) -> io::Result<OwnedFd> {
         let (namespace, (listeners, dns_socket)) = network::create_loopback_namespace(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
-            Ok((
-                Gateway::PROXIED_PORTS.map(listen),
-                net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?,
-            ))
+            let listeners = Gateway::PROXIED_PORTS.map(listen);
+            Ok((listeners, net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?))
         })?;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), host);
         let gateway = Gateway { connector, tap };

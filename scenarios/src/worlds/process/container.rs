@@ -72,14 +72,9 @@ impl ContainerSpec {
         chdir(image::WORKING_DIR)?;
         let (name, arguments) = self.argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let search = self.env.get("PATH").map_or("", String::as_str);
-        Command::new(find_executable(name, search)?)
-            .args(arguments)
-            .env_clear()
-            .envs(&self.env)
-            .stdin(stdin)
-            .stdout(stdout)
-            .stderr(stderr)
-            .spawn()
+        let mut command = Command::new(find_executable(name, search)?);
+        command.args(arguments).env_clear().envs(&self.env);
+        command.stdin(stdin).stdout(stdout).stderr(stderr).spawn()
     }
 }
 
@@ -177,9 +172,8 @@ impl Process {
         on_exit: impl FnOnce(i32) + Send + 'static,
     ) -> io::Result<()> {
         let log = self.clone();
-        let reader = thread::Builder::new()
-            .name("log".into())
-            .spawn(move || log.collect_output(output, on_line))?;
+        let reader = thread::Builder::new().name("log".into());
+        let reader = reader.spawn(move || log.collect_output(output, on_line))?;
         let process = self.clone();
         thread::Builder::new().name("wait".into()).spawn(move || {
             let code = process.reap(child, pid);

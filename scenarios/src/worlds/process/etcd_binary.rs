@@ -52,11 +52,8 @@ impl EtcdBinary {
     ///
     /// If there is none, or if its `--version` output is not etcd's.
     pub fn find(option: Option<&Path>) -> Result<Self, FindEtcdError> {
-        Self::find_in_given_sources(
-            option,
-            env::var_os(ETCD_BIN_ENV).as_deref(),
-            env::var_os("PATH").as_deref(),
-        )
+        let (variable, search) = (env::var_os(ETCD_BIN_ENV), env::var_os("PATH"));
+        Self::find_in_given_sources(option, variable.as_deref(), search.as_deref())
     }
 
     fn find_in_given_sources(
@@ -70,11 +67,9 @@ impl EtcdBinary {
         if let Some(path) = variable.filter(|value| !value.is_empty()).map(Path::new) {
             return Self::from_path(path, ETCD_BIN_ENV);
         }
-        let installed = search.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
-        match installed.into_iter().find(|path| is_executable(path)) {
-            Some(path) => Self::from_path(&path, "PATH"),
-            None => Err(FindEtcdError::NotFound),
-        }
+        let mut paths = search.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
+        let path = paths.find(|path| is_executable(path)).ok_or(FindEtcdError::NotFound)?;
+        Self::from_path(&path, "PATH")
     }
 
     fn from_path(path: &Path, named_by: &'static str) -> Result<Self, FindEtcdError> {
@@ -119,13 +114,10 @@ mod tests {
         let option = write_fake_etcd(&dir, "one", "3.5.21");
         let variable = write_fake_etcd(&dir, "two", "3.6.16");
         write_fake_etcd(&dir, "etcd", "3.4.0");
-        let search = Some(dir.as_os_str());
-        let found =
-            EtcdBinary::find_in_given_sources(Some(&option), Some(variable.as_os_str()), search)
-                .unwrap();
+        let (variable, search) = (Some(variable.as_os_str()), Some(dir.as_os_str()));
+        let found = EtcdBinary::find_in_given_sources(Some(&option), variable, search).unwrap();
         assert_eq!(found, EtcdBinary { path: option, version: "3.5.21".into() });
-        let found =
-            EtcdBinary::find_in_given_sources(None, Some(variable.as_os_str()), search).unwrap();
+        let found = EtcdBinary::find_in_given_sources(None, variable, search).unwrap();
         assert_eq!(found.version, "3.6.16");
         let found = EtcdBinary::find_in_given_sources(None, Some(OsStr::new("")), search).unwrap();
         assert_eq!(found.version, "3.4.0", "an empty ETCD_BIN is ignored");

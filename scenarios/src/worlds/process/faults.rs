@@ -12,7 +12,6 @@ use super::{
     runtime::{Pod, PodRegistry, ProcessRuntime},
 };
 
-/// The pod does not exist on any node.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to find pod {namespace}/{name}: the pod is not running on any node")]
 pub struct NoSuchPod {
@@ -42,25 +41,16 @@ impl ProcessRuntime {
 
 impl ProcessFaultInjector {
     /// `kill -9` on every process of the pod.
-    ///
-    /// # Errors
-    /// When there is no such pod.
     pub fn kill(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.signal_pod(namespace, name, Signal::SIGKILL)
     }
 
     /// Sends `SIGSTOP` to every process of the pod. Connections are still accepted but get no response.
-    ///
-    /// # Errors
-    /// When there is no such pod.
     pub fn pause(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.with_pod(namespace, name, |pod| pod.running_processes().for_each(Process::freeze))
     }
 
     /// Sends `SIGCONT` to every process of the pod.
-    ///
-    /// # Errors
-    /// When there is no such pod.
     pub fn resume(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.signal_pod(namespace, name, Signal::SIGCONT)
     }

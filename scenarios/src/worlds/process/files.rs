@@ -33,10 +33,8 @@ pub(super) fn replace_volume_files(
 }
 
 fn next_content_dir_name(old: Option<&Path>) -> PathBuf {
-    let number = old
-        .and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok())
-        .unwrap_or(0);
-    PathBuf::from(format!("..{}", number + 1))
+    let number = old.and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok());
+    PathBuf::from(format!("..{}", number.unwrap_or(0) + 1))
 }
 
 fn sync_file_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::Result<()> {

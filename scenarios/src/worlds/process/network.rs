@@ -95,10 +95,8 @@ pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNet
         let eth0 = LinkUnspec::new_with_index(index).name("eth0").up();
         netlink.link().set(eth0.build()).execute().await?;
         netlink.address().add(index, ip.into(), 32).execute().await?;
-        let gateway = RouteMessageBuilder::<Ipv4Addr>::new()
-            .destination_prefix(GATEWAY, 32)
-            .output_interface(index)
-            .scope(RouteScope::Link);
+        let gateway = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(GATEWAY, 32);
+        let gateway = gateway.output_interface(index).scope(RouteScope::Link);
         netlink.route().add(gateway.build()).execute().await?;
         let out = RouteMessageBuilder::<Ipv4Addr>::new().gateway(GATEWAY);
         netlink.route().add(out.build()).execute().await
@@ -140,11 +138,8 @@ async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Er
 }
 
 async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
-    let route = RouteMessageBuilder::<Ipv4Addr>::new()
-        .destination_prefix(ip, 32)
-        .output_interface(index)
-        .scope(RouteScope::Link)
-        .pref_source(GATEWAY);
+    let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(ip, 32);
+    let route = route.output_interface(index).scope(RouteScope::Link).pref_source(GATEWAY);
     netlink.route().add(route.build()).execute().await
 }
 

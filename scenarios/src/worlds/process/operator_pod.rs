@@ -43,18 +43,11 @@ impl OperatorPod {
         enter_container_namespaces(network, &self.name)?;
         self.set_up_pod_files()?;
         let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
-        Command::new("/bin/sh")
-            .args(["-c", &self.command])
-            .env_clear()
-            .envs(inherited)
-            .envs([("KUBECONFIG", KUBECONFIG), ("POD_NAMESPACE", NAMESPACE)])
-            .envs([("POD_NAME", &self.name), ("HOSTNAME", &self.name)])
-            .envs(&self.environment)
-            .process_group(0)
-            .stdin(stdin)
-            .stdout(stdout)
-            .stderr(stderr)
-            .spawn()
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", &self.command]).env_clear().envs(inherited);
+        command.envs([("KUBECONFIG", KUBECONFIG), ("POD_NAMESPACE", NAMESPACE)]);
+        command.envs([("POD_NAME", &self.name), ("HOSTNAME", &self.name)]).envs(&self.environment);
+        command.process_group(0).stdin(stdin).stdout(stdout).stderr(stderr).spawn()
     }
 
     fn set_up_pod_files(&self) -> io::Result<()> {

@@ -131,20 +131,16 @@ impl OperatorSupervisor {
         self.state.lock().was_killed = false;
         let supervisor = Arc::downgrade(self);
         let die = move || supervisor.upgrade().iter().for_each(|it| it.kill());
-        let tap = self
-            .interceptor
-            .clone()
-            .map(|it| ClientInstrumentation::new(self.counter.clone(), it, die));
+        let interceptor = self.interceptor.clone();
+        let tap = interceptor.map(|it| ClientInstrumentation::new(self.counter.clone(), it, die));
         let network =
             SimNetworkBridge::from_world(&self.world).create_network_namespace(self.host, tap)?;
+        let api_server_ip = self.world.net().ip(self.world.api_server_host());
         let pod = OperatorPod {
             name: format!("operator-{}", self.host.0),
             command: self.commands.operator.clone(),
             environment: self.commands.environment.clone(),
-            api_server: SocketAddr::new(
-                self.world.net().ip(self.world.api_server_host()),
-                API_PORT,
-            ),
+            api_server: SocketAddr::new(api_server_ip, API_PORT),
         };
         let (trace, lines) = (self.world.trace().clone(), Arc::clone(&self.lines));
         let on_line = move |line: &str| {

@@ -37,10 +37,8 @@ impl SandboxError {
     }
 
     pub(super) fn from_failed_step(step: &'static str, source: io::Error) -> Self {
-        let is_denied = matches!(
-            source.raw_os_error().map(Errno::from_raw),
-            Some(Errno::EPERM | Errno::EACCES | Errno::ENOSPC)
-        );
+        let errno = source.raw_os_error().map(Errno::from_raw);
+        let is_denied = matches!(errno, Some(Errno::EPERM | Errno::EACCES | Errno::ENOSPC));
         let setting = |path: &str| fs::read_to_string(path).ok();
         let advice = if is_denied { permission_advice(setting) } else { String::new() };
         Self::Refused { step, source, advice }

@@ -31,10 +31,6 @@ use crate::{
 };
 
 /// Runs a scenario in real time on real etcd processes.
-///
-/// # Errors
-///
-/// Fails if the world cannot start.
 pub fn run(
     sandbox: &NamespaceSandbox,
     program: &EtcdBinary,
@@ -74,11 +70,8 @@ async fn start_world(
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, MAX_TRACE_LINES);
-    let platform = Platform {
-        net: Arc::new(LoopbackNet::with_addresses(harness_addresses(), trace.clone())),
-        clock,
-        trace: trace.clone(),
-    };
+    let net = Arc::new(LoopbackNet::with_addresses(harness_addresses(), trace.clone()));
+    let platform = Platform { net, clock, trace: trace.clone() };
     let mut faults = None;
     let runtime = |context: RuntimeContext| {
         sandbox.set_resolver(context.resolver);

@@ -204,16 +204,9 @@ impl PodRegistry {
         self.next_pod += 1;
         let created = network::create_pod_network(self.next_pod, ip)
             .and_then(|network| Pod::new(sandbox, network, &self.disk));
-        match created {
-            Ok(pod) => {
-                place.insert(pod);
-                Ok(ip.into())
-            }
-            Err(error) => {
-                self.addresses.release(ip);
-                Err(error)
-            }
-        }
+        let pod = created.inspect_err(|_| self.addresses.release(ip))?;
+        place.insert(pod);
+        Ok(ip.into())
     }
 
     fn remove_pod(&mut self, uid: &str) {

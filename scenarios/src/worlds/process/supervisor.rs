@@ -152,11 +152,9 @@ fn parse_caught_signals(status: &str) -> Option<u64> {
 fn spawn_sandboxed() -> io::Result<Child> {
     let mut arguments = env::args_os();
     let name = arguments.next().unwrap_or_default();
-    Command::new("/proc/self/exe")
-        .arg0(name)
-        .args(arguments)
-        .env(SUPERVISOR_PID_ENV, std::process::id().to_string())
-        .spawn()
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0(name).args(arguments);
+    command.env(SUPERVISOR_PID_ENV, std::process::id().to_string()).spawn()
 }
 
 /// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. If a signal

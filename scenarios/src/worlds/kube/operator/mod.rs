@@ -60,13 +60,10 @@ impl Operator {
             )));
         }
         install_crd(&connection.kube).await?;
-        match choice {
-            OperatorChoice::Program(path) => {
-                OperatorProcess::start(path, connection, namespace).map(Self::Program)
-            }
-            _ => InProcessOperator::start(connection, namespace, dialer, interceptor)
-                .map(Self::InProcess),
+        if let OperatorChoice::Program(path) = choice {
+            return OperatorProcess::start(path, connection, namespace).map(Self::Program);
         }
+        InProcessOperator::start(connection, namespace, dialer, interceptor).map(Self::InProcess)
     }
 
     pub(crate) fn describe(&self) -> String {
@@ -104,10 +101,7 @@ impl Operator {
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| WorldOperationError::Host {
-            doing: "the operator again".to_owned(),
-            why: error.to_string(),
-        })
+        started.map_err(|error| host_error("the operator again", &error))
     }
 
     /// Suspends or resumes the operator process. Only a child process supports this.
@@ -115,10 +109,8 @@ impl Operator {
         let Self::Program(operator) = self else {
             return Err(unsupported_error(" (this needs --operator PATH)"));
         };
-        operator.set_paused(paused).map_err(|error| WorldOperationError::Host {
-            doing: "kill -STOP on the operator".to_owned(),
-            why: error.to_string(),
-        })
+        let signalled = operator.set_paused(paused);
+        signalled.map_err(|error| host_error("kill -STOP on the operator", &error))
     }
 
     /// Whether the operator runs in this process, where its requests can be intercepted.
@@ -154,6 +146,10 @@ impl Operator {
             Self::Program(operator) => operator.crash_reason(),
         }
     }
+}
+
+fn host_error(doing: &str, error: &std::io::Error) -> WorldOperationError {
+    WorldOperationError::Host { doing: doing.to_owned(), why: error.to_string() }
 }
 
 /// Checks that EtcdClusters can be listed. A deployed operator is expected to have installed its CRD.

@@ -63,13 +63,10 @@ impl OperatorProcess {
 
     pub(in crate::worlds::kube) fn launch(&self) -> std::io::Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
-        let child = Command::new(&self.path)
-            .args(["run", "--namespace", &self.namespace])
-            .env("KUBECONFIG", self.kubeconfig.path())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
+        let mut command = Command::new(&self.path);
+        command.args(["run", "--namespace", &self.namespace]);
+        command.env("KUBECONFIG", self.kubeconfig.path());
+        let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?;
         *self.running.lock() = Some(child);
         Ok(())
     }
