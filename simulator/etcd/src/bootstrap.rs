@@ -43,12 +43,8 @@ pub(super) fn found(member_id: u64, members: &[PbMember]) -> DataDir {
     let mut log = RaftLog::default();
     let hard_state = Some(HardState { term: 1, vote: 0, commit });
     log.write(&LogWrite { hard_state, entries, snapshot: None });
-    DataDir {
-        identity: Some(DataDirIdentity { member: member_id, cluster }),
-        log,
-        synced_commit: commit,
-        ..DataDir::default()
-    }
+    let identity = Some(DataDirIdentity { member: member_id, cluster });
+    DataDir { identity, log, synced_commit: commit, ..DataDir::default() }
 }
 
 /// Creates the data directory for a member that joins an existing cluster. The log starts empty, so the URLs of `peers`
@@ -86,9 +82,7 @@ fn apply_entry(state: &mut ReplicatedState, entry: &Entry, quirks: Quirks, max_l
 /// Implements `--force-new-cluster`: drops uncommitted entries, removes all other members and makes this member a
 /// voter.
 pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
-    let Some(own) = data.identity.map(|identity| identity.member) else {
-        return;
-    };
+    let Some(own) = data.identity.map(|identity| identity.member) else { return };
     data.log.drop_uncommitted();
     let mut changes: Vec<Change> =
         members.ids().filter(|id| *id != own).map(Change::Remove).collect();
@@ -97,11 +91,8 @@ pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
     }
     let hard_state = data.log.hard_state().clone();
     let first = data.log.last_entry_index() + 1;
-    let entries: Vec<Entry> = changes
-        .iter()
-        .zip(first..)
-        .map(|(change, index)| conf_change_entry(change, index, hard_state.term))
-        .collect();
+    let to_entry = |(change, index)| conf_change_entry(change, index, hard_state.term);
+    let entries: Vec<Entry> = changes.iter().zip(first..).map(to_entry).collect();
     let commit = data.log.last_entry_index() + entries.len() as u64;
     let hard_state = Some(HardState { commit, ..hard_state });
     data.log.write(&LogWrite { hard_state, entries, snapshot: None });

@@ -148,11 +148,8 @@ impl RaftNode {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
-        if is_heartbeat
-            && message.term >= raft.term
-            && message.commit > raft.raft_log.committed
-            && message.commit > last
-        {
+        let commits_beyond_log = message.commit > raft.raft_log.committed && message.commit > last;
+        if is_heartbeat && message.term >= raft.term && commits_beyond_log {
             return Err(RaftPanic::LogLost { commit: message.commit, last });
         }
         Ok(())
@@ -187,9 +184,8 @@ impl RaftNode {
     }
 
     pub(super) fn apply_conf_change(&mut self, change: &ConfChange) {
-        self.node
-            .apply_conf_change(change)
-            .expect("one member changes at a time, and the last voter is never removed");
+        let applied = self.node.apply_conf_change(change);
+        applied.expect("one member changes at a time, and the last voter is never removed");
         self.set_seeded_election_timeout();
     }
 
@@ -236,9 +232,7 @@ impl RaftNode {
 
     /// Completes the sync in flight and returns the work that waited for it.
     pub(super) fn finish_sync(&mut self) -> RaftOutput {
-        let Some(syncing) = self.syncing.take() else {
-            return RaftOutput::default();
-        };
+        let Some(syncing) = self.syncing.take() else { return RaftOutput::default() };
         self.dir.update(|dir| {
             dir.log.write(&syncing.write);
             if syncing.must_sync {
@@ -258,13 +252,10 @@ impl RaftNode {
     /// Whether this member is the leader and a follower needs entries that were compacted.
     pub(super) fn follower_needs_snapshot(&self) -> bool {
         let (raft, compacted) = (&self.node.raft, self.node.store().compacted_index());
+        let mut followers = raft.prs().iter().filter(|(id, _)| **id != raft.id).map(|(_, it)| it);
         compacted > 0
             && self.is_leader()
-            && raft.prs().iter().any(|(id, progress)| {
-                *id != raft.id
-                    && progress.state != ProgressState::Snapshot
-                    && progress.next_idx <= compacted
-            })
+            && followers.any(|it| it.state != ProgressState::Snapshot && it.next_idx <= compacted)
     }
 
     pub(super) fn set_outgoing_snapshot(&mut self, snapshot: Option<Snapshot>) {

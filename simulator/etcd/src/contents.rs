@@ -59,15 +59,12 @@ fn is_usable_data_dir(dir: &DataDir) -> bool {
 fn summarize_data_dir(dir: &DataDir) -> Option<DataDirSummary> {
     let identity = dir.identity.filter(|_| is_usable_data_dir(dir))?;
     let index = dir.log.hard_state().commit;
+    let term = dir.log.term_of(index).unwrap_or_default();
     Some(DataDirSummary {
         member: identity.member,
         cluster: identity.cluster,
         is_rolled_back: index < dir.commit_before_rollback,
-        committed: LogEntryId {
-            index,
-            term: dir.log.term_of(index).unwrap_or_default(),
-            data: entry_data(&dir.log, index),
-        },
+        committed: LogEntryId { index, term, data: entry_data(&dir.log, index) },
     })
 }
 

@@ -46,14 +46,9 @@ impl EtcdPanic {
             }
             Self::Database { path } => (include_str!("crash/database-3.6.txt"), path.as_str()),
         };
-        template
-            .replace("{version}", &version.to_string())
-            .replace("{time}", &time.to_string())
-            .replace("{path}", path)
-            .replace("{message}", &self.to_string())
-            .lines()
-            .map(str::to_owned)
-            .collect()
+        let text = template.replace("{version}", &version.to_string());
+        let text = text.replace("{time}", &time.to_string()).replace("{path}", path);
+        text.replace("{message}", &self.to_string()).lines().map(str::to_owned).collect()
     }
 }
 

@@ -99,9 +99,8 @@ fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
         rows.push(new_bucket_row(FINISHED_COMPACTION_KEY, compacted.to_bytes()));
         rows.push(new_bucket_row(SCHEDULED_COMPACTION_KEY, compacted.to_bytes()));
     }
-    rows.extend(
-        format.map(|it| new_bucket_row(STORAGE_VERSION_KEY, it.to_cluster_version().to_string())),
-    );
+    let version = format.map(|it| it.to_cluster_version().to_string());
+    rows.extend(version.map(|it| new_bucket_row(STORAGE_VERSION_KEY, it)));
     rows
 }
 
@@ -135,11 +134,8 @@ async fn read_state_dump(
             store::decode_row(at, &row).ok_or(DecodeStateError::Row(KEY_BUCKET))?;
         dump.is_damaged |= is_damaged;
         dump.revision = at.main;
-        dump.versions.push(KeyVersionDump {
-            position: at.sub,
-            deleted: at.is_deletion,
-            kv: Some(kv),
-        });
+        let (position, deleted) = (at.sub, at.is_deletion);
+        dump.versions.push(KeyVersionDump { position, deleted, kv: Some(kv) });
     }
     for row in read_bucket(database, LEASE_BUCKET).await? {
         let lease = Lease::decode(row.value).map_err(|_| DecodeStateError::Row(LEASE_BUCKET))?;
@@ -203,11 +199,8 @@ mod tests {
     /// Returns a state with keys, leases, a compaction, a user and an alarm.
     fn sample_state() -> ReplicatedState {
         let grant = |id| Op::LeaseGrant(PbLeaseGrantRequest { id, ttl: 60 });
-        let user = PbAuthUserAddRequest {
-            name: "anna".to_owned(),
-            password: "secret".to_owned(),
-            ..PbAuthUserAddRequest::default()
-        };
+        let (name, password) = ("anna".to_owned(), "secret".to_owned());
+        let user = PbAuthUserAddRequest { name, password, ..PbAuthUserAddRequest::default() };
         let operations = [
             grant(7),
             grant(i64::MAX),

@@ -85,13 +85,8 @@ impl Disk {
     }
 
     fn from_contents(dirs: BTreeMap<String, DataDir>, files: InMemory, folder: String) -> Self {
-        let content = DiskState {
-            dirs,
-            files: Arc::new(files),
-            sync_time: DEFAULT_SYNC_DELAY,
-            is_full: false,
-            locks: BTreeMap::new(),
-        };
+        let (files, sync_time) = (Arc::new(files), DEFAULT_SYNC_DELAY);
+        let content = DiskState { dirs, files, sync_time, is_full: false, locks: BTreeMap::new() };
         Self { inner: Arc::new(Mutex::new(content)), folder }
     }
 
@@ -131,16 +126,12 @@ impl Disk {
 
     /// Corrupts every write-ahead log on the disk, so that the next start fails with a checksum error.
     pub fn corrupt_wal(&self) {
-        for dir in self.inner.lock().dirs.values_mut() {
-            dir.corrupt = true;
-        }
+        self.inner.lock().dirs.values_mut().for_each(|dir| dir.corrupt = true);
     }
 
     /// Corrupts every database on the disk, so that the next start panics.
     pub fn corrupt_database(&self) {
-        for dir in self.inner.lock().dirs.values_mut() {
-            dir.corrupt_database = true;
-        }
+        self.inner.lock().dirs.values_mut().for_each(|dir| dir.corrupt_database = true);
     }
 
     pub fn set_fsync_latency(&self, time: Duration) {

@@ -92,45 +92,33 @@ pub enum Failure {
 impl Failure {
     #[must_use]
     pub fn code(&self) -> Code {
-        use Failure as F;
+        use Failure::*;
         match self {
-            F::EmptyKey
-            | F::KeyNotFound
-            | F::ValueProvided
-            | F::LeaseProvided
-            | F::DuplicateKey
-            | F::TooManyOps
-            | F::InvalidSortOption
-            | F::RequestTooLarge
-            | F::WrongDowngrade
-            | F::BadPeerUrls => Code::InvalidArgument,
-            F::Compacted | F::FutureRevision | F::LeaseTtlTooLarge => Code::OutOfRange,
-            F::NoSpace => Code::ResourceExhausted,
-            F::Corrupt => Code::DataLoss,
-            F::LeaseNotFound | F::MemberNotFound => Code::NotFound,
-            F::LeaseExists
-            | F::MemberExists
-            | F::PeerUrlExists
-            | F::NotALearner
-            | F::LearnerNotReady
-            | F::TooManyLearners
-            | F::NotLeader
-            | F::DowngradeInProgress
-            | F::NoDowngrade
-            | F::BadTransferee => Code::FailedPrecondition,
+            EmptyKey | KeyNotFound | ValueProvided | LeaseProvided | DuplicateKey | TooManyOps
+            | InvalidSortOption | RequestTooLarge | WrongDowngrade | BadPeerUrls => {
+                Code::InvalidArgument
+            }
+            Compacted | FutureRevision | LeaseTtlTooLarge => Code::OutOfRange,
+            NoSpace => Code::ResourceExhausted,
+            Corrupt => Code::DataLoss,
+            LeaseNotFound | MemberNotFound => Code::NotFound,
+            LeaseExists | MemberExists | PeerUrlExists | NotALearner | LearnerNotReady
+            | TooManyLearners | NotLeader | DowngradeInProgress | NoDowngrade | BadTransferee => {
+                Code::FailedPrecondition
+            }
             // etcd maps this to a client-side error value that has no gRPC status, so it arrives as `Unknown`.
-            F::NotEnoughStarted | F::ProposalDropped => Code::Unknown,
-            F::Unhealthy
-            | F::NoLeader
-            | F::LeaderChanged
-            | F::Stopped
-            | F::TimedOut
-            | F::TimedOutLeaderFailed
-            | F::TimedOutConnectionLost => Code::Unavailable,
-            F::DeadlineExceeded => Code::DeadlineExceeded,
-            F::LearnerRefuses(code) => *code,
-            F::Access(failure) => failure.code(),
-            F::NotModelled(_) => Code::Unimplemented,
+            NotEnoughStarted | ProposalDropped => Code::Unknown,
+            Unhealthy
+            | NoLeader
+            | LeaderChanged
+            | Stopped
+            | TimedOut
+            | TimedOutLeaderFailed
+            | TimedOutConnectionLost => Code::Unavailable,
+            DeadlineExceeded => Code::DeadlineExceeded,
+            LearnerRefuses(code) => *code,
+            Access(failure) => failure.code(),
+            NotModelled(_) => Code::Unimplemented,
         }
     }
 }

@@ -149,11 +149,8 @@ async fn check_version_with_peers(
     let mut compatible = false;
     for member in existing.iter().filter(|member| member.id != own) {
         for url in member.peer_ur_ls.iter().filter_map(|url| Url::parse(url).ok()) {
-            let Some(reply) =
-                query_peer(process, config, &url, PeerOperation::Version, limit).await
-            else {
-                continue;
-            };
+            let reply = query_peer(process, config, &url, PeerOperation::Version, limit).await;
+            let Some(reply) = reply else { continue };
             match reply.cluster_version.parse::<Version>() {
                 Ok(theirs) if theirs > version.to_cluster_version() => {
                     return Err("incompatible with current running cluster".to_owned());
@@ -190,19 +187,14 @@ async fn fetch_remote_members(
     limit: Duration,
 ) -> Option<(Vec<PbMember>, u64)> {
     for url in urls {
-        let Some(reply) =
-            query_peer(process, config, url, PeerOperation::Members, Some(limit)).await
-        else {
+        let reply = query_peer(process, config, url, PeerOperation::Members, Some(limit)).await;
+        let Some(reply) = reply else {
             let address = format!("{url}/members");
             process.log(LogLevel::Warn, "failed to get cluster response", &[("address", &address)]);
             continue;
         };
-        return match reply.response() {
-            Some(PeerResponse::Members(members)) if !members.is_empty() => {
-                Some((members, reply.cluster))
-            }
-            _ => None,
-        };
+        let Some(PeerResponse::Members(members)) = reply.response() else { return None };
+        return (!members.is_empty()).then_some((members, reply.cluster));
     }
     None
 }

@@ -77,9 +77,7 @@ impl Membership {
     ) -> Result<(), Failure> {
         match change {
             Change::Add(member) if self.is_removed(member.id) => Err(Failure::MemberNotFound),
-            Change::Add(member) if self.members.contains_key(&member.id) => {
-                Err(Failure::MemberExists)
-            }
+            Change::Add(member) if self.get(member.id).is_some() => Err(Failure::MemberExists),
             Change::Add(member) => {
                 self.check_peer_urls_unused(member)?;
                 let learners = self.members.values().filter(|other| other.is_learner).count();

@@ -77,9 +77,8 @@ impl ProcessHandle {
     #[must_use]
     pub fn grow_database(&self, bytes: u64) -> bool {
         let grow = Op::Grow(i64::try_from(bytes).unwrap_or(i64::MAX));
-        self.server().is_some_and(|server| {
-            server.with_member_mut(|member, _| member.propose(grow).is_some())
-        })
+        let Some(server) = self.server() else { return false };
+        server.with_member_mut(|member, _| member.propose(grow).is_some())
     }
 
     /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false` if it is not
@@ -109,10 +108,8 @@ impl ProcessHandle {
     #[must_use]
     pub fn predict_http_status(&self, port: u16, path: &str) -> Option<u16> {
         let server = self.server()?;
-        let is_metrics = |member: &Member| {
-            let urls = &member.config().listen_metrics;
-            urls.iter().any(|url| url.port() == port)
-        };
+        let is_metrics =
+            |member: &Member| member.config().listen_metrics.iter().any(|url| url.port() == port);
         let status =
             server.with_member(is_metrics).then(|| web::peek_http_status(&server, path))?;
         Some(status?.as_u16())

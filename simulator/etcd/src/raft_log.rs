@@ -42,10 +42,8 @@ impl RaftLog {
     fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let keep = first.index.saturating_sub(self.compacted.0 + 1);
-        assert!(
-            keep <= self.entries.len() as u64,
-            "appended Raft entries must not leave a gap in the log"
-        );
+        let is_contiguous = keep <= self.entries.len() as u64;
+        assert!(is_contiguous, "appended Raft entries must not leave a gap in the log");
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
         self.entries.extend_from_slice(entries);
     }
@@ -65,10 +63,7 @@ impl RaftLog {
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
         let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
         self.snapshot = snapshot;
-        let Some(drop) = first_kept.checked_sub(self.compacted.0 + 1).filter(|drop| *drop > 0)
-        else {
-            return;
-        };
+        let drop = first_kept.saturating_sub(self.compacted.0 + 1);
         let drop = usize::try_from(drop).unwrap_or(usize::MAX).min(self.entries.len());
         if let Some(last) = self.entries.drain(..drop).next_back() {
             self.compacted = (last.index, last.term);
@@ -154,11 +149,8 @@ impl Storage for RaftLog {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        let missing = if index < self.compacted.0 {
-            StorageError::Compacted
-        } else {
-            StorageError::Unavailable
-        };
+        use StorageError::{Compacted, Unavailable};
+        let missing = if index < self.compacted.0 { Compacted } else { Unavailable };
         self.term_of(index).ok_or(Error::Store(missing))
     }
 
@@ -206,10 +198,8 @@ mod tests {
         snapshot.mut_metadata().index = 8;
         snapshot.mut_metadata().term = 1;
         log.compact(snapshot, 3);
-        assert_eq!(
-            (log.first_index(), log.last_entry_index(), log.term_of(5)),
-            (Ok(6), 10, Some(1))
-        );
+        let found = (log.first_index(), log.last_entry_index(), log.term_of(5));
+        assert_eq!(found, (Ok(6), 10, Some(1)));
         assert_eq!(log.term_of(4), None);
     }
 }

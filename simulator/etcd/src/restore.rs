@@ -39,9 +39,6 @@ pub enum RestoreError {
 }
 
 /// Restores a snapshot into a new data dir, like `etcdutl snapshot restore` with the given arguments.
-///
-/// # Errors
-/// See [`RestoreError`].
 pub fn restore(
     arguments: &[String],
     snapshot: &[u8],
@@ -73,10 +70,8 @@ pub fn restore(
             "couldn't find local name {name:?} in the initial cluster configuration"
         ))
     })?;
-    let identity = DataDirIdentity {
-        member: own.id,
-        cluster: cluster_id(members.iter().map(|member| member.id)),
-    };
+    let cluster = cluster_id(members.iter().map(|member| member.id));
+    let identity = DataDirIdentity { member: own.id, cluster };
     let read = database_file::decode_database(database);
     let (mut dump, mut scheduled) =
         read.map_err(|error| RestoreError::Database(error.to_string()))?;
@@ -104,11 +99,6 @@ fn build_data_dir(state: &ReplicatedState, identity: DataDirIdentity) -> DataDir
     let snapshot = Some(encode_snapshot(state, index, term));
     let hard_state = Some(HardState { term, vote: 0, commit: index });
     log.write(&LogWrite { hard_state, entries: Vec::new(), snapshot });
-    DataDir {
-        identity: Some(identity),
-        log,
-        synced_commit: index,
-        allocated: state.store.bytes(),
-        ..DataDir::default()
-    }
+    let (identity, allocated) = (Some(identity), state.store.bytes());
+    DataDir { identity, log, synced_commit: index, allocated, ..DataDir::default() }
 }

@@ -35,7 +35,6 @@ const PROCESS_START_DELAY: Duration = Duration::from_millis(30);
 /// Interval between bbolt's attempts to lock its file (`flockRetryTimeout`).
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The reason that a member failed to start.
 #[derive(Debug)]
 enum StartupError {
     /// Any other startup error. The member logs this message as fatal and exits with code 1.

@@ -73,9 +73,7 @@ impl ReplicatedState {
 
     #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     pub(super) fn apply(&mut self, command: &Command, quirks: Quirks) -> Result<Applied, Failure> {
-        let Some(op) = &command.op else {
-            return Ok(Applied::Nothing);
-        };
+        let Some(op) = &command.op else { return Ok(Applied::Nothing) };
         if let Some(caller) = &command.caller {
             self.authorize(caller, op)?;
         }
@@ -171,20 +169,19 @@ impl ReplicatedState {
     }
 
     pub(super) fn authorize_txn(&self, caller: &AuthInfo, txn: &PbTxnRequest) -> AuthResult {
+        use PbTxnOpRequest::{RequestDeleteRange, RequestPut, RequestRange, RequestTxn};
         for compare in &txn.compare {
             self.auth.check_read(caller, &compare.key, &compare.range_end)?;
         }
         let operations = txn.success.iter().chain(&txn.failure);
         for operation in operations.filter_map(|it| it.request.as_ref()) {
             match operation {
-                PbTxnOpRequest::RequestRange(range) => {
+                RequestRange(range) => {
                     self.auth.check_read(caller, &range.key, &range.range_end)?;
                 }
-                PbTxnOpRequest::RequestPut(put) => self.authorize_put(caller, put)?,
-                PbTxnOpRequest::RequestDeleteRange(delete) => {
-                    self.authorize_delete(caller, delete)?
-                }
-                PbTxnOpRequest::RequestTxn(txn) => self.authorize_txn(caller, txn)?,
+                RequestPut(put) => self.authorize_put(caller, put)?,
+                RequestDeleteRange(delete) => self.authorize_delete(caller, delete)?,
+                RequestTxn(txn) => self.authorize_txn(caller, txn)?,
             }
         }
         Ok(())
@@ -217,15 +214,9 @@ impl ReplicatedState {
 
     /// Rejects changes to keys and leases while any member has a CORRUPT alarm.
     fn check_corrupt_alarm(&self, op: &Op) -> Result<(), Failure> {
-        let changes_data = matches!(
-            op,
-            Op::Put(_)
-                | Op::Delete(_)
-                | Op::Txn(_)
-                | Op::Compact(_)
-                | Op::LeaseGrant(_)
-                | Op::LeaseRevoke(_)
-        );
+        use Op::*;
+        let changes_data =
+            matches!(op, Put(_) | Delete(_) | Txn(_) | Compact(_) | LeaseGrant(_) | LeaseRevoke(_));
         if changes_data && self.has_alarm(ALARM_CORRUPT) { Err(Failure::Corrupt) } else { Ok(()) }
     }
 
@@ -313,10 +304,8 @@ impl ReplicatedState {
 
     pub(super) fn from_snapshot_dump(dump: ReplicatedStateDump) -> Self {
         let alarms = |kind: i32, members: Vec<u64>| members.into_iter().map(move |id| (kind, id));
-        let versions = dump
-            .versions
-            .into_iter()
-            .map(|version| (version.position, version.deleted, version.kv.unwrap_or_default()));
+        let versions = dump.versions.into_iter();
+        let versions = versions.map(|it| (it.position, it.deleted, it.kv.unwrap_or_default()));
         Self {
             cluster: dump.cluster,
             members: Membership::new(dump.members, dump.removed),

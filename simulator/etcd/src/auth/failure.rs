@@ -44,24 +44,15 @@ pub enum AuthFailure {
 impl AuthFailure {
     #[must_use]
     pub fn code(self) -> Code {
+        use AuthFailure::*;
         match self {
-            Self::RootMissing
-            | Self::RootWithoutRole
-            | Self::UserExists
-            | Self::NoSuchUser
-            | Self::RoleExists
-            | Self::NoSuchRole
-            | Self::NotGiven
-            | Self::NotGranted
-            | Self::NotEnabled => Code::FailedPrecondition,
-            Self::NoUser
-            | Self::NoRole
-            | Self::LoginFailed
-            | Self::NoPermission
-            | Self::BadChange
-            | Self::OldRevision => Code::InvalidArgument,
-            Self::Denied => Code::PermissionDenied,
-            Self::BadToken => Code::Unauthenticated,
+            RootMissing | RootWithoutRole | UserExists | NoSuchUser | RoleExists | NoSuchRole
+            | NotGiven | NotGranted | NotEnabled => Code::FailedPrecondition,
+            NoUser | NoRole | LoginFailed | NoPermission | BadChange | OldRevision => {
+                Code::InvalidArgument
+            }
+            Denied => Code::PermissionDenied,
+            BadToken => Code::Unauthenticated,
         }
     }
 }

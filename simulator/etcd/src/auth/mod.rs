@@ -247,9 +247,7 @@ impl AuthStore {
 
     #[expect(clippy::too_many_lines, reason = "one arm for each change")]
     pub(super) fn apply_change(&mut self, change: &AuthChange) -> AuthResult {
-        let Some(op) = &change.op else {
-            return Ok(());
-        };
+        let Some(op) = &change.op else { return Ok(()) };
         match op {
             AuthOp::Enable(true) => return self.enable(),
             AuthOp::Enable(false) if !self.enabled => return Ok(()),

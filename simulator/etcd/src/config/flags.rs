@@ -149,20 +149,15 @@ pub(super) fn add_flags_from_environment(
     quirks: Quirks,
 ) -> Result<(), Refused> {
     for (variable, value) in environment {
-        let Some(name) = variable.strip_prefix("ETCD_") else {
-            continue;
-        };
+        let Some(name) = variable.strip_prefix("ETCD_") else { continue };
         let name = name.to_lowercase().replace('_', "-");
-        let Some(kind) = flag_type(&name, quirks) else {
-            continue;
-        };
+        let Some(kind) = flag_type(&name, quirks) else { continue };
         if value.is_empty() || values.contains_key(&name) {
             continue;
         }
         validate_value(&name, kind, value).map_err(|problem| {
-            Refused::from_invalid_flags(format!(
-                "invalid value {value:?} for {variable}: {problem}"
-            ))
+            let problem = format!("invalid value {value:?} for {variable}: {problem}");
+            Refused::from_invalid_flags(problem)
         })?;
         values.insert(name, value.clone());
     }

@@ -177,9 +177,8 @@ impl Config {
         let (heartbeat, election) = (self.heartbeat.as_millis(), self.election.as_millis());
         for (flag, value) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
             if value == 0 {
-                return Err(Refused::from_invalid_flags(format!(
-                    "--{flag} must be >0 (set to 0ms)"
-                )));
+                let problem = format!("--{flag} must be >0 (set to 0ms)");
+                return Err(Refused::from_invalid_flags(problem));
             }
         }
         if 5 * heartbeat > election {
@@ -331,9 +330,8 @@ impl FlagValues {
         let experimental = || self.values.get(&format!("experimental-{name}"));
         let text = self.values.get(name).or_else(experimental)?;
         let interval = text.parse().map(Duration::from_nanos).ok();
-        interval
-            .or_else(|| retention::parse_retention_period(text))
-            .filter(|interval| !interval.is_zero())
+        let interval = interval.or_else(|| retention::parse_retention_period(text));
+        interval.filter(|interval| !interval.is_zero())
     }
 
     /// Returns `--quota-backend-bytes`. 0 means the default, and a negative value means unlimited.
@@ -384,9 +382,7 @@ fn read_config_file(
             values.extend(tls::tls_section_to_flags(section, &value)?);
             continue;
         }
-        let Some(kind) = flags::flag_type(&name, quirks) else {
-            continue;
-        };
+        let Some(kind) = flags::flag_type(&name, quirks) else { continue };
         let text = match (kind, &value) {
             (_, Value::Null) => continue,
             (FlagType::Switch, Value::Bool(value)) => value.to_string(),

@@ -43,10 +43,8 @@ impl FlagValues {
         let server = self.server_tls("peer-")?;
         let own = (server.certificate.clone(), server.key.clone());
         let client = self.get_path("peer-client-cert-file");
-        Some(PeerTls {
-            client: client.zip(self.get_path("peer-client-key-file")).unwrap_or(own),
-            server,
-        })
+        let client = client.zip(self.get_path("peer-client-key-file")).unwrap_or(own);
+        Some(PeerTls { client, server })
     }
 }
 
@@ -71,9 +69,8 @@ pub(super) fn tls_section_to_flags(
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
     if unknown.into_iter().any(|(_, value)| is_set(value)) {
-        return Err(Refused::from_invalid_flags(format!(
-            "not modelled: {port}-transport-security"
-        )));
+        let problem = format!("not modelled: {port}-transport-security");
+        return Err(Refused::from_invalid_flags(problem));
     }
     let prefix = if port == "peer" { "peer-" } else { "" };
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);

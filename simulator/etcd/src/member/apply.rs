@@ -24,9 +24,7 @@ impl Member {
             EntryType::EntryNormal if entry.data.is_empty() => self.on_first_commit_in_term(),
             EntryType::EntryNormal => self.apply_command(entry, now),
             EntryType::EntryConfChange => self.apply_membership_entry(entry),
-            EntryType::EntryConfChangeV2 => {
-                unreachable!("members never propose ConfChangeV2")
-            }
+            EntryType::EntryConfChangeV2 => unreachable!("members never propose ConfChangeV2"),
         }
         self.applied = entry.index;
         self.replayed = None;
@@ -111,16 +109,15 @@ pub(crate) fn decode_command(entry: &Entry) -> Command {
 
 /// Decodes a membership change entry into Raft's `ConfChange`, the etcd-level change and the request ID.
 pub(crate) fn decode_membership_change(entry: &Entry) -> (ConfChange, Change, u64) {
+    use ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
     let mut raw = ConfChange::default();
     raw.merge_from_bytes(&entry.data).expect("members propose only changes they encoded");
     let context = ConfChangeContext::decode(raw.context.as_slice())
         .expect("members propose only changes they encoded");
     let change = match (raw.get_change_type(), context.member) {
-        (ConfChangeType::RemoveNode, _) => Change::Remove(raw.node_id),
-        (ConfChangeType::AddNode, None) => Change::Promote(raw.node_id),
-        (ConfChangeType::AddNode | ConfChangeType::AddLearnerNode, member) => {
-            Change::Add(member.unwrap_or_default())
-        }
+        (RemoveNode, _) => Change::Remove(raw.node_id),
+        (AddNode, None) => Change::Promote(raw.node_id),
+        (AddNode | AddLearnerNode, member) => Change::Add(member.unwrap_or_default()),
     };
     (raw, change, context.request)
 }

@@ -135,11 +135,8 @@ impl Member {
     pub(super) fn start(inputs: Beginning, now: Duration) -> Self {
         let Beginning { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
             inputs;
-        let timing = RaftTiming {
-            election: config.election_ticks(),
-            heartbeat: 1,
-            pre_vote: config.pre_vote,
-        };
+        let (election, pre_vote) = (config.election_ticks(), config.pre_vote);
+        let timing = RaftTiming { election, heartbeat: 1, pre_vote };
         let applied = data.log.hard_state().commit;
         let snapshot_at = index_and_term(data.log.latest_snapshot()).0;
         let members = state.members.conf_state();

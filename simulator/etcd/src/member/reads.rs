@@ -30,9 +30,7 @@ impl PendingReads {
     /// confirming one read also confirms all earlier reads.
     pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied: u64) {
         for state in states {
-            let Some(id) = read_id_from_context(&state.request_ctx) else {
-                continue;
-            };
+            let Some(id) = read_id_from_context(&state.request_ctx) else { continue };
             for read in self.waiting.range_mut(..=id).map(|(_, read)| read) {
                 read.index.get_or_insert(state.index);
             }

@@ -237,10 +237,7 @@ fn is_heartbeat_without_read(message: &Message) -> bool {
 /// Whether `message` is normal traffic in a healthy cluster: a heartbeat, read or write. The leader may keep skipping
 /// heartbeats during such traffic, because doing so delays none of it.
 fn is_routine_traffic(message: &Message) -> bool {
-    use MessageType::{
-        MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgPropose, MsgReadIndex,
-        MsgReadIndexResp,
-    };
+    use MessageType::*;
     match message.get_msg_type() {
         MsgAppendResponse => !message.reject,
         MsgHeartbeat | MsgHeartbeatResponse | MsgReadIndex | MsgReadIndexResp | MsgPropose

@@ -146,10 +146,8 @@ async fn handle_member_request(
             Err(failure) => PeerResponse::Refused(failure),
         },
         PeerOperation::RenewLease(id) => {
-            match server.with_member_mut(|member, now| member.renew_lease(id, now)) {
-                Ok(seconds) => PeerResponse::Seconds(seconds),
-                Err(failure) => PeerResponse::Refused(failure),
-            }
+            let renewed = server.with_member_mut(|member, now| member.renew_lease(id, now));
+            renewed.map_or_else(PeerResponse::Refused, PeerResponse::Seconds)
         }
         PeerOperation::LeaseTtl(id) if server.with_member(Member::is_leader) => {
             PeerResponse::LeaseTtl(server.with_member_mut(|member, now| member.lease_ttl(id, now)))

@@ -68,15 +68,9 @@ impl Peers {
         remotes: BTreeMap<u64, Vec<String>>,
         dial_timeout: Duration,
     ) -> Self {
-        Self {
-            own,
-            cluster,
-            process,
-            remotes: Mutex::new(remotes),
-            dial_timeout,
-            table: Mutex::default(),
-            last_mismatch: Mutex::default(),
-        }
+        let remotes = Mutex::new(remotes);
+        let (table, last_mismatch) = (Mutex::default(), Mutex::default());
+        Self { own, cluster, process, remotes, dial_timeout, table, last_mismatch }
     }
 
     pub(super) fn peer_count(&self) -> usize {
@@ -120,9 +114,7 @@ impl Peers {
     /// Queues a Raft message for its recipient. Returns `false` if the message was dropped.
     pub(super) fn send(&self, message: &Message) -> bool {
         let mut table = self.table.lock();
-        let Some(peer) = table.get_mut(&message.to) else {
-            return false;
-        };
+        let Some(peer) = table.get_mut(&message.to) else { return false };
         let kind = message.get_msg_type();
         let body = message
             .write_to_bytes()

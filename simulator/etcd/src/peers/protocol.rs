@@ -168,21 +168,17 @@ impl EncodedPeerResponse {
     }
 
     pub(crate) fn response(&self) -> Option<PeerResponse> {
+        let first = self.numbers.first().copied();
         Some(match self.kind {
             1 => PeerResponse::Streaming,
             2 => PeerResponse::Members(self.members.clone()),
             3 => PeerResponse::Version,
-            4 => PeerResponse::Seconds(*self.numbers.first()?),
-            5 => PeerResponse::LeaseTtl(
-                self.numbers.first().copied().zip(self.numbers.get(1).copied()),
-            ),
-            6 => {
-                let hash = self.numbers.first().copied();
-                PeerResponse::Hash(hash.and_then(|hash| u32::try_from(hash).ok()))
-            }
+            4 => PeerResponse::Seconds(first?),
+            5 => PeerResponse::LeaseTtl(first.zip(self.numbers.get(1).copied())),
+            6 => PeerResponse::Hash(first.and_then(|hash| u32::try_from(hash).ok())),
             7 => {
                 let hash = self.numbers.get(1).and_then(|hash| u32::try_from(*hash).ok());
-                PeerResponse::HashAtRevision(self.numbers.first().copied().zip(hash))
+                PeerResponse::HashAtRevision(first.zip(hash))
             }
             10 => PeerResponse::Refused(Failure::LearnerNotReady),
             11 => PeerResponse::Refused(Failure::MemberNotFound),
@@ -251,13 +247,8 @@ mod tests {
 
     #[test]
     fn requests_and_responses_round_trip() {
-        for request in [
-            PeerOperation::Stream,
-            PeerOperation::Promote(u64::MAX),
-            PeerOperation::RenewLease(-5),
-            PeerOperation::Members,
-            PeerOperation::Hash(7),
-        ] {
+        use PeerOperation::{Hash, Members, Promote, RenewLease, Stream};
+        for request in [Stream, Promote(u64::MAX), RenewLease(-5), Members, Hash(7)] {
             assert_eq!(PeerRequest::new(request, 1, 2, 3).request_kind(), Some(request));
         }
         for response in [

@@ -158,15 +158,16 @@ where
 
 impl GrpcApi {
     pub(super) async fn route_auth(&self, request: HttpRequest) -> HttpResponse {
+        use AuthOp::*;
         let path = request.uri().path().to_owned();
         match path.strip_prefix(AUTH_PATH_PREFIX).unwrap_or_default() {
             "AuthEnable" => {
-                let enable = |_: PbAuthEnableRequest| AuthOp::Enable(true);
+                let enable = |_: PbAuthEnableRequest| Enable(true);
                 let respond = |header| PbAuthEnableResponse { header };
                 self.serve_auth_write("AuthEnable", request, enable, respond).await
             }
             "AuthDisable" => {
-                let disable = |_: PbAuthDisableRequest| AuthOp::Enable(false);
+                let disable = |_: PbAuthDisableRequest| Enable(false);
                 let respond = |header| PbAuthDisableResponse { header };
                 self.serve_auth_write("AuthDisable", request, disable, respond).await
             }
@@ -174,46 +175,43 @@ impl GrpcApi {
             "Authenticate" => serve_unary(request, |it| self.authenticate(it)).await,
             "UserAdd" => {
                 let respond = |header| PbAuthUserAddResponse { header };
-                self.serve_auth_write("UserAdd", request, AuthOp::UserAdd, respond).await
+                self.serve_auth_write("UserAdd", request, UserAdd, respond).await
             }
             "UserGet" => serve_unary(request, |it| self.user_get(it)).await,
             "UserList" => serve_unary(request, |it| self.user_list(it)).await,
             "UserDelete" => {
                 let respond = |header| PbAuthUserDeleteResponse { header };
-                self.serve_auth_write("UserDelete", request, AuthOp::UserDelete, respond).await
+                self.serve_auth_write("UserDelete", request, UserDelete, respond).await
             }
             "UserChangePassword" => {
                 let respond = |header| PbAuthUserChangePasswordResponse { header };
-                self.serve_auth_write("UserChangePassword", request, AuthOp::UserPassword, respond)
-                    .await
+                self.serve_auth_write("UserChangePassword", request, UserPassword, respond).await
             }
             "UserGrantRole" => {
                 let respond = |header| PbAuthUserGrantRoleResponse { header };
-                self.serve_auth_write("UserGrantRole", request, AuthOp::UserGrant, respond).await
+                self.serve_auth_write("UserGrantRole", request, UserGrant, respond).await
             }
             "UserRevokeRole" => {
                 let respond = |header| PbAuthUserRevokeRoleResponse { header };
-                self.serve_auth_write("UserRevokeRole", request, AuthOp::UserRevoke, respond).await
+                self.serve_auth_write("UserRevokeRole", request, UserRevoke, respond).await
             }
             "RoleAdd" => {
                 let respond = |header| PbAuthRoleAddResponse { header };
-                self.serve_auth_write("RoleAdd", request, AuthOp::RoleAdd, respond).await
+                self.serve_auth_write("RoleAdd", request, RoleAdd, respond).await
             }
             "RoleGet" => serve_unary(request, |it| self.role_get(it)).await,
             "RoleList" => serve_unary(request, |it| self.role_list(it)).await,
             "RoleDelete" => {
                 let respond = |header| PbAuthRoleDeleteResponse { header };
-                self.serve_auth_write("RoleDelete", request, AuthOp::RoleDelete, respond).await
+                self.serve_auth_write("RoleDelete", request, RoleDelete, respond).await
             }
             "RoleGrantPermission" => {
                 let respond = |header| PbAuthRoleGrantPermissionResponse { header };
-                self.serve_auth_write("RoleGrantPermission", request, AuthOp::RoleGrant, respond)
-                    .await
+                self.serve_auth_write("RoleGrantPermission", request, RoleGrant, respond).await
             }
             "RoleRevokePermission" => {
                 let respond = |header| PbAuthRoleRevokePermissionResponse { header };
-                self.serve_auth_write("RoleRevokePermission", request, AuthOp::RoleRevoke, respond)
-                    .await
+                self.serve_auth_write("RoleRevokePermission", request, RoleRevoke, respond).await
             }
             _ => Status::unimplemented(format!("not modelled: {path}")).into_http(),
         }

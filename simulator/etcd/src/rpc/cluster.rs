@@ -50,10 +50,8 @@ impl PbClusterService for GrpcApi {
         self.trace_rejected_member_change("remove", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Remove(id)).await?)?;
-        Ok(Response::new(PbMemberRemoveResponse {
-            header: self.header_without_revision(),
-            members,
-        }))
+        let header = self.header_without_revision();
+        Ok(Response::new(PbMemberRemoveResponse { header, members }))
     }
 
     async fn member_update(
@@ -66,10 +64,8 @@ impl PbClusterService for GrpcApi {
         let member =
             PbMember { id: request.id, peer_ur_ls: urls_to_strings(&urls), ..PbMember::default() };
         let members = members_from_result(self.server.replicate(Op::UpdateMember(member)).await?)?;
-        Ok(Response::new(PbMemberUpdateResponse {
-            header: self.header_without_revision(),
-            members,
-        }))
+        let header = self.header_without_revision();
+        Ok(Response::new(PbMemberUpdateResponse { header, members }))
     }
 
     async fn member_list(
@@ -92,10 +88,8 @@ impl PbClusterService for GrpcApi {
         self.require_root(&self.begin_call("MemberPromote", &request)?)?;
         let promoted = self.server.promote_learner(request.into_inner().id).await;
         let members = members_from_result(self.trace_rejected_member_change("promote", promoted)?)?;
-        Ok(Response::new(PbMemberPromoteResponse {
-            header: self.header_without_revision(),
-            members,
-        }))
+        let header = self.header_without_revision();
+        Ok(Response::new(PbMemberPromoteResponse { header, members }))
     }
 }
 

@@ -22,11 +22,8 @@ const PUT_OVERHEAD_BYTES: usize = 256;
 #[tonic::async_trait]
 impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
-        let served_by = if request.get_ref().serializable {
-            AllowedMemberRoles::All
-        } else {
-            AllowedMemberRoles::Voters
-        };
+        use AllowedMemberRoles::{All, Voters};
+        let served_by = if request.get_ref().serializable { All } else { Voters };
         let credentials = self.begin_call_with_role_check("Range", served_by, &request)?;
         let request = request.into_inner();
         check_range(&request)?;
@@ -38,8 +35,7 @@ impl PbKvService for GrpcApi {
         let caller = self.identify_caller(&credentials)?;
         let mut response = self.server.with_member(|member| {
             let state = member.state();
-            let (key, end) = (&request.key, &request.range_end);
-            state.auth.check_read(&caller, key, end)?;
+            state.auth.check_read(&caller, &request.key, &request.range_end)?;
             state.store.range(&request)
         })?;
         response.header = self.header_with_revision();
@@ -62,11 +58,8 @@ impl PbKvService for GrpcApi {
         check_put(&request)?;
         self.server.check_request_size(&request)?;
         self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD_BYTES).await?;
-        let Applied::Put(mut response) =
-            self.replicate_as_caller(&credentials, Op::Put(request)).await?
-        else {
-            return Err(result_mismatch_error());
-        };
+        let applied = self.replicate_as_caller(&credentials, Op::Put(request)).await?;
+        let Applied::Put(mut response) = applied else { return Err(result_mismatch_error()) };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
@@ -77,11 +70,8 @@ impl PbKvService for GrpcApi {
         if request.key.is_empty() {
             return Err(Failure::EmptyKey.into());
         }
-        let Applied::Delete(mut response) =
-            self.replicate_as_caller(&credentials, Op::Delete(request)).await?
-        else {
-            return Err(result_mismatch_error());
-        };
+        let applied = self.replicate_as_caller(&credentials, Op::Delete(request)).await?;
+        let Applied::Delete(mut response) = applied else { return Err(result_mismatch_error()) };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }

@@ -30,9 +30,8 @@ impl PbLeaseService for GrpcApi {
         }
         request.ttl = self.server.with_member(|member| request.ttl.max(member.min_lease_ttl()));
         self.enforce_quota(0).await?;
-        let Applied::LeaseGrant(mut response) =
-            self.server.replicate(Op::LeaseGrant(request)).await?
-        else {
+        let op = Op::LeaseGrant(request);
+        let Applied::LeaseGrant(mut response) = self.server.replicate(op).await? else {
             return Err(result_mismatch_error());
         };
         response.header = self.header_with_revision();

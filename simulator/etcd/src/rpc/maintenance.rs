@@ -108,10 +108,8 @@ impl PbMaintenanceService for GrpcApi {
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
-            (
-                database_file::encode_database(member.state(), version),
-                version.map_or_else(String::new, |it| it.to_cluster_version().to_string()),
-            )
+            let file = database_file::encode_database(member.state(), version);
+            (file, version.map_or_else(String::new, |it| it.to_cluster_version().to_string()))
         });
         let checksum = Sha256::digest(&state);
         state.extend_from_slice(&checksum);
@@ -173,10 +171,8 @@ impl PbMaintenanceService for GrpcApi {
         if request.action != DOWNGRADE_VALIDATE {
             self.server.replicate(Op::Downgrade(op)).await?;
         }
-        Ok(Response::new(PbDowngradeResponse {
-            header: self.header_with_revision(),
-            version: format!("{}.{}", current.major, current.minor),
-        }))
+        let version = format!("{}.{}", current.major, current.minor);
+        Ok(Response::new(PbDowngradeResponse { header: self.header_with_revision(), version }))
     }
 }
 

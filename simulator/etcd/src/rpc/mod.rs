@@ -142,15 +142,10 @@ fn requires_leader<T>(request: &tonic::Request<T>) -> bool {
 /// Rewrites tonic's "message too large" error as the one that grpc-go returns. Other responses pass through.
 fn translate_message_size_error(response: Response<Body>) -> Response<Body> {
     let status = Status::from_header_map(response.headers());
-    let Some(status) = status.filter(|it| it.code() == Code::OutOfRange) else {
-        return response;
-    };
-    let (Some((_, found)), Some((_, limit))) = (
-        status.message().split_once("too large: found "),
-        status.message().split_once("the limit is: "),
-    ) else {
-        return response;
-    };
+    let Some(status) = status.filter(|it| it.code() == Code::OutOfRange) else { return response };
+    let text = status.message();
+    let Some((_, found)) = text.split_once("too large: found ") else { return response };
+    let Some((_, limit)) = text.split_once("the limit is: ") else { return response };
     let number = |text: &str| text.split(' ').next().unwrap_or_default().to_owned();
     let (found, limit) = (number(found), number(limit));
     let message = format!("grpc: received message larger than max ({found} vs. {limit})");
@@ -161,12 +156,8 @@ fn translate_message_size_error(response: Response<Body>) -> Response<Body> {
 const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
 
 fn response_header(member: &Member) -> PbResponseHeader {
-    PbResponseHeader {
-        cluster_id: member.state().cluster,
-        member_id: member.id(),
-        revision: 0,
-        raft_term: member.term(),
-    }
+    let (cluster_id, member_id) = (member.state().cluster, member.id());
+    PbResponseHeader { cluster_id, member_id, revision: 0, raft_term: member.term() }
 }
 
 async fn call_service<S>(mut service: S, request: Request<Incoming>) -> Response<Body>

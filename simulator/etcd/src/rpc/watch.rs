@@ -220,9 +220,7 @@ impl WatchSession {
 
     /// Sends watcher `id` its pending events, or cancels it if they were compacted.
     async fn send_events(&mut self, id: i64) -> Result<(), StreamClosed> {
-        let Some(watcher) = self.watchers.get_mut(&id) else {
-            return Ok(());
-        };
+        let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
         let (events, now, compacted) = self.api.server.with_member(|member| {
             let store = &member.state().store;
             let events =

@@ -195,9 +195,8 @@ impl Server {
             if let Some(result) = response.map_err(|_| Failure::TimedOut)?.and_then(accept) {
                 return result;
             }
-            timeout_at(deadline, sleep(FORWARD_RETRY_DELAY))
-                .await
-                .map_err(|_| Failure::TimedOut)?;
+            let pause = timeout_at(deadline, sleep(FORWARD_RETRY_DELAY));
+            pause.await.map_err(|_| Failure::TimedOut)?;
         }
     }
 

@@ -151,24 +151,19 @@ impl Store {
         span: &Span,
         with_previous: bool,
     ) -> Vec<PbEvent> {
-        self.versions
-            .range(HistoryPosition { revision, position: 0 }..)
-            .filter(|(_, version)| span.contains(&version.kv.key))
-            .map(|(at, version)| PbEvent {
-                r#type: i32::from(version.deleted),
-                kv: Some(version.kv.clone()),
-                prev_kv: with_previous
-                    .then(|| self.previous_version(*at, &version.kv.key))
-                    .flatten(),
-            })
-            .collect()
+        let since = self.versions.range(HistoryPosition { revision, position: 0 }..);
+        let changes = since.filter(|(_, version)| span.contains(&version.kv.key));
+        let events = changes.map(|(at, version)| PbEvent {
+            r#type: i32::from(version.deleted),
+            kv: Some(version.kv.clone()),
+            prev_kv: with_previous.then(|| self.previous_version(*at, &version.kv.key)).flatten(),
+        });
+        events.collect()
     }
 
     pub(super) fn keys_with_lease(&self, lease: i64) -> Vec<Vec<u8>> {
-        let live = self
-            .index
-            .values()
-            .filter_map(|history| self.live_key_value_at_revision(history, self.revision));
+        let histories = self.index.values();
+        let live = histories.filter_map(|it| self.live_key_value_at_revision(it, self.revision));
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
@@ -266,18 +261,13 @@ impl WriteTxn<'_> {
         let deleted_kvs: Vec<PbKeyValue> =
             self.store.select_range(&span, self.now.revision).into_iter().cloned().collect();
         for old in &deleted_kvs {
-            let kv = PbKeyValue {
-                key: old.key.clone(),
-                mod_revision: self.now.revision,
-                ..PbKeyValue::default()
-            };
+            let (key, mod_revision) = (old.key.clone(), self.now.revision);
+            let kv = PbKeyValue { key, mod_revision, ..PbKeyValue::default() };
             self.record_version(KeyVersion { kv, deleted: true });
         }
-        PbDeleteResponse {
-            header: None,
-            deleted: i64::try_from(deleted_kvs.len()).unwrap_or(i64::MAX),
-            prev_kvs: if request.prev_kv { deleted_kvs } else { Vec::new() },
-        }
+        let deleted = i64::try_from(deleted_kvs.len()).unwrap_or(i64::MAX);
+        let prev_kvs = if request.prev_kv { deleted_kvs } else { Vec::new() };
+        PbDeleteResponse { header: None, deleted, prev_kvs }
     }
 
     fn record_version(&mut self, version: KeyVersion) {
