@@ -39,10 +39,9 @@ impl User {
             ("volume", json!("1Gi")),
             ("image", json!(self.etcd_image())),
         ];
-        let changes = adapter
-            .change
-            .iter()
-            .map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
+        let changes = adapter.change.iter();
+        let changes =
+            changes.map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
         let dry_run = PatchParams::default().dry_run().validation_strict();
         for (key, patch) in [("create".to_owned(), created.clone())].into_iter().chain(changes) {
             if let Err(kube::Error::Api(status)) =

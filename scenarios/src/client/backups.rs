@@ -77,9 +77,8 @@ impl User {
     }
 
     pub(super) async fn patch_cluster(&self, name: &str, patch: Value) -> WorldResult {
-        merge_patch(&self.namespaced_dynamic_api(ETCD_CLUSTERS), name, &patch)
-            .await
-            .context("patch the EtcdCluster")
+        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
+        merge_patch(&clusters, name, &patch).await.context("patch the EtcdCluster")
     }
 
     /// Creates an EtcdBackup. First writes a new value to `BACKUP_MARKER_KEY`, which the backup must then contain.
@@ -92,12 +91,8 @@ impl User {
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdBackup", "metadata": {"name": name},
             "spec": {"clusterRef": {"name": cluster.name}, "store": {"volume": {"claimName": BACKUP_PVC_NAME}}},
         });
-        create_if_absent(
-            &self.namespaced_dynamic_api(ETCD_BACKUPS),
-            backup,
-            "create the EtcdBackup",
-        )
-        .await?;
+        let backups = self.namespaced_dynamic_api(ETCD_BACKUPS);
+        create_if_absent(&backups, backup, "create the EtcdBackup").await?;
         *self.last_backup.lock() = Some(RequestedBackup { name, content });
         Ok(())
     }
@@ -134,11 +129,8 @@ impl User {
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {
-        let found = self
-            .namespaced_dynamic_api(ETCD_CLUSTERS)
-            .get(name)
-            .await
-            .context("read the EtcdCluster")?;
+        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
+        let found = clusters.get(name).await.context("read the EtcdCluster")?;
         Ok(found.data["status"]["clusterID"].as_str().unwrap_or_default().to_owned())
     }
 
@@ -159,11 +151,8 @@ impl User {
         let Some(backup) = self.last_backup.lock().clone() else {
             return Ok(Some("no backup was requested".to_owned()));
         };
-        let found = self
-            .namespaced_dynamic_api(ETCD_BACKUPS)
-            .get(&backup.name)
-            .await
-            .context("read the EtcdBackup")?;
+        let backups = self.namespaced_dynamic_api(ETCD_BACKUPS);
+        let found = backups.get(&backup.name).await.context("read the EtcdBackup")?;
         let status = &found.data["status"];
         let text = |field: &str| status[field].as_str().unwrap_or("none").to_owned();
         let (phase, message) = (text("phase"), text("message"));

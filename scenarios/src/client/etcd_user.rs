@@ -66,11 +66,8 @@ impl User {
         &self,
         admitted: bool,
     ) -> UserResult<Option<String>> {
-        let user = self
-            .namespaced_dynamic_api(ETCD_USERS)
-            .get_opt(ETCD_USER_NAME)
-            .await
-            .context("read the EtcdUser")?;
+        let users = self.namespaced_dynamic_api(ETCD_USERS);
+        let user = users.get_opt(ETCD_USER_NAME).await.context("read the EtcdUser")?;
         let status = user.map(|user| user.data["status"].clone()).unwrap_or_default();
         if let Some(secret) = status["secretName"].as_str() {
             *self.etcd_user_secret.lock() = Some(secret.to_owned());
@@ -94,12 +91,11 @@ impl User {
 }
 
 async fn try_write(client: &mut Client, key: &str) -> WriteOutcome {
+    use WriteOutcome::*;
     match timeout(WRITE_TIMEOUT, client.put(key, "1", None)).await {
-        Ok(Ok(_)) => WriteOutcome::Done,
-        Ok(Err(Error::GRpcStatus(status))) if status.code() == Code::PermissionDenied => {
-            WriteOutcome::Denied
-        }
-        Ok(Err(error)) => WriteOutcome::Failed(error.to_string()),
-        Err(_) => WriteOutcome::Failed("timed out".to_owned()),
+        Ok(Ok(_)) => Done,
+        Ok(Err(Error::GRpcStatus(status))) if status.code() == Code::PermissionDenied => Denied,
+        Ok(Err(error)) => Failed(error.to_string()),
+        Err(_) => Failed("timed out".to_owned()),
     }
 }

@@ -15,14 +15,14 @@ use kube::api::{DeleteParams, Patch, PatchParams};
 use operator::cluster::identity::{
     RECOVER_QUORUM_ANNOTATION, REMOVE_MEMBERS_ANNOTATION, RESTORE_ANNOTATION,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 use simulator::etcd::Version as EtcdVersion;
 use tokio::time::{Instant, sleep};
 
 use super::{
     Cluster, KubeErrorContext, User, UserResult,
     endpoint::CLIENT_PORT,
-    manual_edits::{GroupVersionKindPlural, SERVICES, STATEFUL_SETS},
+    manual_edits::{SERVICES, STATEFUL_SETS},
 };
 
 /// The name of the external members' StatefulSet and Service.
@@ -125,11 +125,8 @@ impl User {
             return Ok(Vec::new());
         }
         if let Some(stored) = self.read_simulated_objects(EXTERNAL_ETCD_NAME) {
-            return Ok(self
-                .external_cache
-                .lock()
-                .parse_or_reuse_cluster(stored, EXTERNAL_ETCD_NAME, None)?
-                .1);
+            let mut cache = self.external_cache.lock();
+            return Ok(cache.parse_or_reuse_cluster(stored, EXTERNAL_ETCD_NAME, None)?.1);
         }
         pods::list_member_pods(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
     }
@@ -196,23 +193,15 @@ impl User {
             },
         });
         for (kind, object) in [(SERVICES, service), (STATEFUL_SETS, set)] {
-            self.apply_external_object(kind, &object).await?;
+            let objects = self.namespaced_dynamic_api(kind);
+            let params = PatchParams::apply("user").force();
+            let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(&object)).await;
+            applied.context("apply the external members' manifest")?;
         }
         let endpoint =
             ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret: None };
         self.endpoint.set_external_endpoint(endpoint);
         Ok(())
-    }
-
-    async fn apply_external_object(
-        &self,
-        kind: GroupVersionKindPlural,
-        object: &Value,
-    ) -> WorldResult {
-        let (objects, params) =
-            (self.namespaced_dynamic_api(kind), PatchParams::apply("user").force());
-        let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(object)).await;
-        applied.map(drop).context("apply the external members' manifest")
     }
 }
 

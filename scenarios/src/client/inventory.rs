@@ -59,9 +59,8 @@ pub(super) async fn list_objects(
     let mut objects = Vec::new();
     let (kube, own) = (world.kube(), cluster_api_resource(world.adapter()));
     let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
-    for (group, version, kind, plural, namespaced) in
-        [clusters].into_iter().chain(LEFTOVER_CANDIDATE_KINDS)
-    {
+    let kinds = [clusters].into_iter().chain(LEFTOVER_CANDIDATE_KINDS);
+    for (group, version, kind, plural, namespaced) in kinds {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);
         let api: Api<DynamicObject> = if namespaced {

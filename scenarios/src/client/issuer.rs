@@ -35,12 +35,8 @@ impl User {
             "apiVersion": "cert-manager.io/v1", "kind": "Issuer", "metadata": {"name": ISSUER_NAME},
             "spec": {"ca": {"secretName": ISSUER_NAME}},
         });
-        create_if_absent(
-            &self.namespaced_dynamic_api(ISSUERS),
-            issuer,
-            "create the cert-manager Issuer",
-        )
-        .await
+        let issuers = self.namespaced_dynamic_api(ISSUERS);
+        create_if_absent(&issuers, issuer, "create the cert-manager Issuer").await
     }
 
     /// Gives the issuer a new CA certificate and key, and renews all certificates immediately.
@@ -65,19 +61,15 @@ impl User {
             "type": "kubernetes.io/tls", "stringData": {"tls.crt": certificate, "tls.key": key},
         });
         let params = PatchParams::apply("user").force();
-        let written = self
-            .namespaced_dynamic_api(SECRETS)
-            .patch(ISSUER_NAME, &params, &Patch::Apply(secret))
-            .await;
-        written.map(drop).context(doing)
+        let secrets = self.namespaced_dynamic_api(SECRETS);
+        secrets.patch(ISSUER_NAME, &params, &Patch::Apply(secret)).await.map(drop).context(doing)
     }
 
     /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.
     async fn renew_certificates(&self) -> WorldResult {
         let doing = "trigger certificate renewal";
         let certificates = self.namespaced_dynamic_api(CERTIFICATES);
-        let all = certificates.list(&ListParams::default()).await;
-        for certificate in all.context(doing)? {
+        for certificate in certificates.list(&ListParams::default()).await.context(doing)? {
             let name = certificate.metadata.name.clone().unwrap_or_default();
             let conditions = certificate.data["status"]["conditions"].as_array();
             let mut conditions: Vec<Value> = conditions.cloned().unwrap_or_default();

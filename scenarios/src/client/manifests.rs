@@ -105,13 +105,11 @@ impl User {
     ) -> UserResult<String> {
         let kube = self.world.kube();
         let kind = GroupVersionKind::try_from(types).context(doing)?;
-        let found = discovery::pinned_kind(&kube, &kind).await;
-        let (resource, capabilities) = found.context(doing)?;
+        let (resource, capabilities) = discovery::pinned_kind(&kube, &kind).await.context(doing)?;
+        let namespace = namespace.unwrap_or(&self.namespace);
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),
-            Scope::Namespaced => {
-                Api::namespaced_with(kube, namespace.unwrap_or(&self.namespace), &resource)
-            }
+            Scope::Namespaced => Api::namespaced_with(kube, namespace, &resource),
         };
         Ok(api.resource_url().to_owned())
     }
@@ -126,9 +124,8 @@ impl User {
         let name = format!("{cluster}-{ordinal}");
         let value = self.expand_placeholders(cluster, value).await?;
         let patch = json!({"metadata": {"annotations": {key: value}}});
-        merge_patch(&self.namespaced_dynamic_api(PODS), &name, &patch)
-            .await
-            .context(&format!("annotate pod {name}"))
+        let pods = self.namespaced_dynamic_api(PODS);
+        merge_patch(&pods, &name, &patch).await.context(&format!("annotate pod {name}"))
     }
 
     pub(crate) async fn read_cluster_json(&self, name: &str) -> UserResult<Option<Arc<Value>>> {

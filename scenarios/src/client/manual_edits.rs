@@ -55,11 +55,8 @@ impl User {
         name: &str,
         doing: &str,
     ) -> WorldResult {
-        self.namespaced_dynamic_api(kind)
-            .delete(name, &DeleteParams::default())
-            .await
-            .map(drop)
-            .context(doing)
+        let api = self.namespaced_dynamic_api(kind);
+        api.delete(name, &DeleteParams::default()).await.map(drop).context(doing)
     }
 
     /// Patches every object of `kind` that the cluster owns, or deletes them if `patch` is `None`.

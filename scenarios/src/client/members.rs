@@ -34,12 +34,9 @@ impl MemberClients {
             let known = known.get(&pod.uid).cloned();
             async move {
                 let Some(address) = address else { return (pod, None) };
-                match query_member(endpoint, &address, known).await {
-                    Some((client, member)) => {
-                        (ObservedPod { member: Some(member), ..pod }, Some(client))
-                    }
-                    None => (pod, None),
-                }
+                let (client, member) = query_member(endpoint, &address, known).await.unzip();
+                let member = member.or(pod.member);
+                (ObservedPod { member, ..pod }, client)
             }
         }))
         .await;

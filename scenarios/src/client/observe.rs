@@ -206,10 +206,9 @@ mod tests {
         let both = linearizable_flags(vec![member_state(1, 1, 5), member_state(2, 1, 5)]);
         assert_eq!(both, [Some(true), Some(true)]);
         let of_three = |id, term| {
-            member_state(id, 1, term).map(|mut it| {
-                it.members.push((3, "c".to_owned(), false));
-                it
-            })
+            let mut state = member_state(id, 1, term)?;
+            state.members.push((3, "c".to_owned(), false));
+            Some(state)
         };
         let left_behind = linearizable_flags(vec![of_three(1, 5), of_three(2, 4), of_three(3, 5)]);
         assert_eq!(left_behind, [Some(true), Some(false), Some(true)]);
@@ -223,11 +222,9 @@ mod tests {
     #[test]
     fn member_list_is_not_linearizable_on_a_lagging_member() {
         let behind = |applied: u64, members: usize| {
-            member_state(1, 1, 5).map(|mut it| {
-                it.applied = applied;
-                it.members.truncate(members);
-                it
-            })
+            let mut state = member_state(1, 1, 5)?;
+            state.members.truncate(members);
+            Some(StatusSnapshot { applied, ..state })
         };
         let flags = |leader| linearizable_flags(vec![leader, member_state(2, 1, 5)]);
         assert_eq!(flags(behind(1, 2)), [Some(false), Some(true)], "far behind");

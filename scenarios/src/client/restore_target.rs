@@ -74,11 +74,8 @@ impl User {
         within: Span,
     ) -> WorldResult {
         self.ensure_backup_pvc().await?;
-        let found = self
-            .namespaced_dynamic_api(ETCD_CLUSTERS)
-            .get(&cluster.name)
-            .await
-            .context("read the EtcdCluster")?;
+        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
+        let found = clusters.get(&cluster.name).await.context("read the EtcdCluster")?;
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
             "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
@@ -113,11 +110,8 @@ impl User {
         let Some((at, then)) = recorded else {
             return Ok(Some("no restore target was recorded".to_owned()));
         };
-        let found = self
-            .namespaced_dynamic_api(ETCD_CLUSTERS)
-            .get(cluster)
-            .await
-            .context("read the EtcdCluster")?;
+        let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
+        let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!("status.backup.continuous is {status}")));
@@ -168,11 +162,10 @@ impl User {
 
     /// Checks that no key recorded for point-in-time recovery is lost, and describes any loss. Allows newer writes.
     pub(crate) async fn check_restore_target_keys_kept(&self) -> UserResult<Option<String>> {
-        let target = self.restore_target.lock().clone();
-        match target {
-            Some(target) => self.compare_with_restore_target(&target, false).await,
-            None => Ok(Some("no restore target was recorded".to_owned())),
-        }
+        let Some(target) = self.restore_target.lock().clone() else {
+            return Ok(Some("no restore target was recorded".to_owned()));
+        };
+        self.compare_with_restore_target(&target, false).await
     }
 
     async fn compare_with_restore_target(

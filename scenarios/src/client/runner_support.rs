@@ -89,12 +89,8 @@ impl User {
     ) -> UserResult<LeftoverObjects> {
         let mut left = LeftoverObjects::default();
         let second_cluster = second_cluster_name(&cluster.name);
-        let own: Vec<String> = self
-            .user_objects
-            .lock()
-            .iter()
-            .map(user_objects::UserObjectAsCreated::kind_name_and_uid)
-            .collect();
+        let identity = user_objects::UserObjectAsCreated::kind_name_and_uid;
+        let own: Vec<String> = self.user_objects.lock().iter().map(identity).collect();
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)
@@ -159,10 +155,8 @@ impl User {
     /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Empty unless
     /// Kubernetes is simulated.
     pub(crate) fn object_create_delete_counts(&self) -> BTreeMap<String, CreateDeleteCounts> {
-        let kubernetes = self.world.kubernetes();
-        kubernetes
-            .map(|it| it.with_api_server_state(|api| api.churn_counts().clone()))
-            .unwrap_or_default()
+        let Some(kubernetes) = self.world.kubernetes() else { return BTreeMap::new() };
+        kubernetes.with_api_server_state(|api| api.churn_counts().clone())
     }
 
     /// Counts the fuzzing coverage targets, such as a stale read, that the operator's calls have hit, by target name.

@@ -62,12 +62,8 @@ impl User {
             "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": POD_QUOTA_NAME},
             "spec": {"hard": {"pods": pods}},
         });
-        create_if_absent(
-            &self.namespaced_dynamic_api(RESOURCE_QUOTAS),
-            quota,
-            "create the ResourceQuota",
-        )
-        .await
+        let quotas = self.namespaced_dynamic_api(RESOURCE_QUOTAS);
+        create_if_absent(&quotas, quota, "create the ResourceQuota").await
     }
 
     pub(crate) async fn create_user_service(&self, cluster: &str) -> WorldResult {

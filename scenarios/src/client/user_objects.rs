@@ -45,10 +45,8 @@ impl User {
         let doing = format!("create the {own}");
         let object: DynamicObject =
             serde_json::from_value(user_object_manifest(&own)).context(&doing)?;
-        let created = self
-            .namespaced_dynamic_api(resource_type(&own))
-            .create(&PostParams::default(), &object)
-            .await;
+        let api = self.namespaced_dynamic_api(resource_type(&own));
+        let created = api.create(&PostParams::default(), &object).await;
         let object = serde_json::to_value(created.context(&doing)?).context(&doing)?;
         self.user_objects.lock().push(UserObjectAsCreated { own, object });
         Ok(())
@@ -68,11 +66,8 @@ impl User {
     ) -> UserResult<Option<String>> {
         let own = &created.own;
         let doing = format!("read the {own}");
-        let found = self
-            .namespaced_dynamic_api(resource_type(own))
-            .get_opt(&own.name)
-            .await
-            .context(&doing)?;
+        let api = self.namespaced_dynamic_api(resource_type(own));
+        let found = api.get_opt(&own.name).await.context(&doing)?;
         let Some(found) = found else { return Ok(Some(format!("the {own} was deleted"))) };
         let found = serde_json::to_value(found).context(&doing)?;
         let (before, now) = (user_writable_fields(&created.object), user_writable_fields(&found));
@@ -81,28 +76,24 @@ impl User {
 }
 
 fn user_object_manifest(own: &UserObject) -> Value {
+    use UserObjectKind::*;
     let labels = json!({"app": "something-else"});
-    let (version, content) = match own.kind {
-        UserObjectKind::ConfigMap => ("v1", ("data", json!({"app.conf": "mine"}))),
-        UserObjectKind::Service => {
-            ("v1", ("spec", json!({"selector": labels, "ports": [{"port": 80}]})))
+    let (version, field, content) = match own.kind {
+        ConfigMap => ("v1", "data", json!({"app.conf": "mine"})),
+        Service => ("v1", "spec", json!({"selector": labels, "ports": [{"port": 80}]})),
+        PodDisruptionBudget => {
+            ("policy/v1", "spec", json!({"minAvailable": 1, "selector": {"matchLabels": labels}}))
         }
-        UserObjectKind::PodDisruptionBudget => {
-            let spec = json!({"minAvailable": 1, "selector": {"matchLabels": labels}});
-            ("policy/v1", ("spec", spec))
-        }
-        UserObjectKind::ResourceQuota => {
-            ("v1", ("spec", json!({"hard": {"limits.memory": "64Gi"}})))
-        }
-        UserObjectKind::LimitRange => {
+        ResourceQuota => ("v1", "spec", json!({"hard": {"limits.memory": "64Gi"}})),
+        LimitRange => {
             let volumes = json!({"type": "PersistentVolumeClaim", "min": {"storage": "5Gi"}});
-            ("v1", ("spec", json!({"limits": [volumes]})))
+            ("v1", "spec", json!({"limits": [volumes]}))
         }
     };
     let mut object = json!({
         "apiVersion": version, "kind": own.kind.to_string(), "metadata": {"name": own.name},
     });
-    object[content.0] = content.1;
+    object[field] = content;
     object
 }
 

@@ -32,9 +32,8 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     for card in cards {
         for run in card.runs.iter().filter(|run| !labelled_run_problems(run).is_empty()) {
             text += &format!("{}, {}\n", card.operator, run.story);
-            text.extend(
-                labelled_run_problems(run).into_iter().map(|(heading, what)| line(heading, what)),
-            );
+            let problems = labelled_run_problems(run).into_iter();
+            text.extend(problems.map(|(heading, what)| line(heading, what)));
             text += &line("reproduce:", &run.reproduce);
         }
         for (scenario, sentence) in &card.not_offered {
@@ -61,9 +60,8 @@ pub fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
     let sums: String = headings
         .map(|(at, (heading, _))| row(heading, &|card| escape_markup(&card.summary_rows()[at].1)))
         .collect();
-    let scenarios = cards
-        .iter()
-        .flat_map(|it| it.runs.iter().map(|run| &run.story).chain(it.not_offered.keys()));
+    let run_stories = cards.iter().flat_map(|it| &it.runs).map(|run| &run.story);
+    let scenarios = run_stories.chain(cards.iter().flat_map(|it| it.not_offered.keys()));
     let scenarios: String = BTreeSet::from_iter(scenarios)
         .iter()
         .map(|story| row(story, &|card| render_scenario_result_cell(card, story)))

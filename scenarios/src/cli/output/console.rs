@@ -53,23 +53,19 @@ impl RunReporter for ConsoleReporter {
     }
 
     fn event(&mut self, event: &RunEvent) {
+        use RunEvent::*;
         match event {
-            RunEvent::Waiting { at, missing } => {
+            Waiting { at, missing } => {
                 self.progress.show(&format!("{}  {missing}", format_seconds(*at)));
             }
             _ if self.brief => {}
-            RunEvent::Looked(_)
-            | RunEvent::Marked(_)
-            | RunEvent::Episode(_)
-            | RunEvent::Turned(_) => {}
-            RunEvent::Began { title, .. } => {
-                self.print_line(&format!("\n{}", self.paint.bold(title)))
-            }
-            RunEvent::Happened(entry) => {
+            Looked(_) | Marked(_) | Episode(_) | Turned(_) => {}
+            Began { title, .. } => self.print_line(&format!("\n{}", self.paint.bold(title))),
+            Happened(entry) => {
                 let at = self.paint.dim(&format!("{:>10}", format_seconds(entry.at)));
                 self.print_line(&format!("{at}  {}", entry.what));
             }
-            RunEvent::Ended(step) => {
+            Ended(step) => {
                 if let Some(reason) = &step.failed {
                     self.print_line(&self.paint.red(&format!("    FAILED  {reason}")));
                 }
@@ -129,17 +125,13 @@ impl RunReporter for ConsoleReporter {
             let why = report.reason.as_deref().unwrap_or_default();
             self.print_line(&format!("{scenario}, seed {seed}: {}: {why}", report.verdict));
             if self.quiet {
-                report
-                    .failure_explanation()
-                    .iter()
-                    .for_each(|line| self.print_line(&format!("  {line}")));
+                for line in report.failure_explanation() {
+                    self.print_line(&format!("  {line}"));
+                }
             }
             self.print_line(&format!("  reproduce: {reproduce}"));
         }
-        let verdict = match count {
-            0 => self.paint.green("PASS"),
-            _ => self.paint.red("FAILED"),
-        };
+        let verdict = if count == 0 { self.paint.green("PASS") } else { self.paint.red("FAILED") };
         let known = match reports.iter().filter(|report| report.known.is_some()).count() {
             0 => String::new(),
             known => format!(", {known} known to fail"),

@@ -69,11 +69,8 @@ fn write_row(html: &mut String, report: &Report, page: Option<&str>) {
     let subject = &report.subject;
     let name = render_link(&format!("{}, seed {}", subject.scenario, subject.seed), page);
     let why = report.reason.as_ref().map_or(String::new(), |reason| {
-        format!(
-            "<br>{}<br><code>{}</code>",
-            escape_markup(reason),
-            escape_markup(&subject.reproduce)
-        )
+        let reproduce = escape_markup(&subject.reproduce);
+        format!("<br>{}<br><code>{}</code>", escape_markup(reason), reproduce)
     });
     *html += &format!(
         "<tr class=\"{}\"><td>{}</td><td>{name}{why}</td><td>{}</td></tr>\n",

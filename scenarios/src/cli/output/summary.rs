@@ -31,10 +31,8 @@ pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String 
 
 /// Renders the end of a fuzzing campaign's Markdown summary: overall errors, known failures and coverage.
 pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
-    let problems = campaign
-        .campaign_level_errors()
-        .into_iter()
-        .map(|it| format!("**{}**\n\n", escape_markdown(&it)));
+    let errors = campaign.campaign_level_errors().into_iter();
+    let problems = errors.map(|it| format!("**{}**\n\n", escape_markdown(&it)));
     let known = campaign.known.iter().map(findings::format_known_cause);
     let items = known.chain(findings::coverage_lines(campaign.tally));
     problems.chain(items.map(|item| format!("- {}\n", escape_markdown(&item)))).collect()

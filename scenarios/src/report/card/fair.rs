@@ -70,11 +70,8 @@ fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instructio
         Expectation::Stays { count, .. } => {
             if let Some(within) = span_from_duration(more) {
                 let settles = Expectation::Members { count: *count, within };
-                eased.extend(
-                    wait_instead_of_expectation(&settles)
-                        .into_iter()
-                        .chain([Instruction::Expect(settles)]),
-                );
+                eased.extend(wait_instead_of_expectation(&settles));
+                eased.push(Instruction::Expect(settles));
             }
         }
         _ => {}

@@ -108,10 +108,8 @@ pub fn reduce_to_supported(
                 _ => DataEffect::Stays,
             };
             was_deleted |= data == DataEffect::Ends;
-            if was_deleted
-                && matches!(data, DataEffect::Begins | DataEffect::BeginsAgain)
-                && is_unsupported(adapter, volumes)
-            {
+            let begins = matches!(data, DataEffect::Begins | DataEffect::BeginsAgain);
+            if was_deleted && begins && is_unsupported(adapter, volumes) {
                 return Err(UnsupportedScenarioLine(volumes.to_owned()));
             }
             match instruction {
@@ -119,16 +117,14 @@ pub fn reduce_to_supported(
                     step.instructions.extend(replace_unsupported_check(adapter, &it));
                     unjudged.push(sentence);
                 }
-                Instruction::Do(it)
-                    if !supports_action(adapter, &it) && data == DataEffect::Stays =>
-                {
+                Instruction::Do(it) if !supports_action(adapter, &it) => {
+                    if data != DataEffect::Stays {
+                        return Err(UnsupportedScenarioLine(sentence));
+                    }
                     if !matches!(&it, Action::User(action) if action.row.is_manual_edit) {
                         essential.get_or_insert_with(|| sentence.clone());
                     }
                     undone.push(sentence);
-                }
-                Instruction::Do(it) if !supports_action(adapter, &it) => {
-                    return Err(UnsupportedScenarioLine(sentence));
                 }
                 instruction => step.instructions.push(instruction),
             }
@@ -148,13 +144,12 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 }
 
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
-    let lacks_template = |change: ClusterChange| !adapter.change.contains_key(&change);
+    let lacks_template = |action: &UserAction| {
+        let change = required_adapter_change(action).flatten();
+        change.is_some_and(|change| !adapter.change.contains_key(&change))
+    };
     match action {
-        Action::User(action)
-            if required_adapter_change(action).flatten().is_some_and(lacks_template) =>
-        {
-            false
-        }
+        Action::User(action) if lacks_template(action) => false,
         Action::Strike(strike) => !is_unsupported(adapter, &strike.fault.to_string()),
         _ => !is_unsupported(adapter, &action.to_string()),
     }
@@ -174,17 +169,11 @@ fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
 }
 
 fn replace_unsupported_check(adapter: &Adapter, expectation: &Expectation) -> Option<Instruction> {
+    use Expectation::{NothingLeft, OnlyVolumesLeft};
+    let lacks = |feature: &str| is_unsupported(adapter, feature);
     let other = match *expectation {
-        Expectation::NothingLeft { within }
-            if is_unsupported(adapter, DELETE_PVCS_FEATURE_TEXT) =>
-        {
-            Expectation::OnlyVolumesLeft { within }
-        }
-        Expectation::OnlyVolumesLeft { within }
-            if is_unsupported(adapter, RETAIN_PVCS_FEATURE_TEXT) =>
-        {
-            Expectation::NothingLeft { within }
-        }
+        NothingLeft { within } if lacks(DELETE_PVCS_FEATURE_TEXT) => OnlyVolumesLeft { within },
+        OnlyVolumesLeft { within } if lacks(RETAIN_PVCS_FEATURE_TEXT) => NothingLeft { within },
         _ => return wait_instead_of_expectation(expectation),
     };
     supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
@@ -205,26 +194,19 @@ fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
 
 fn starts_with_words(sentence: &str, words: &str) -> bool {
     let mut sentence = sentence.split_whitespace();
-    words
-        .split_whitespace()
-        .all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
+    let mut words = words.split_whitespace();
+    words.all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
 }
 
 /// Returns the first entry of `adapter.cannot` (the unsupported scenario lines) that no valid line could match.
 #[must_use]
 pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
-        let sentences = actions::action_definitions()
-            .map(|row| row.words)
-            .chain(faults::all_definitions().map(|row| row.words))
-            .chain(aliases().map(|(_, alias)| alias));
-        let others = [
-            DOWNGRADE_FEATURE_TEXT,
-            DELETE_PVCS_FEATURE_TEXT,
-            RETAIN_PVCS_FEATURE_TEXT,
-            "expect <what>",
-        ];
-        sentences.chain(others).any(|sentence| {
+        let actions = actions::action_definitions().map(|row| row.words);
+        let faults = faults::all_definitions().map(|row| row.words);
+        let sentences = actions.chain(faults).chain(aliases().map(|(_, alias)| alias));
+        let features = [DOWNGRADE_FEATURE_TEXT, DELETE_PVCS_FEATURE_TEXT, RETAIN_PVCS_FEATURE_TEXT];
+        sentences.chain(features).chain(["expect <what>"]).any(|sentence| {
             let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
             starts_with_words(sentence, words)
                 || before_a_slot.is_some_and(|it| starts_with_words(words, it))

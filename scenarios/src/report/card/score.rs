@@ -90,6 +90,7 @@ impl ScoreCard {
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let gap = format!("; longest gap in writes {gap}");
         let overcount = format!("; ready members overcounted for up to {false_for:.1} s");
+        let bad_manners = "left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };
@@ -102,11 +103,7 @@ impl ScoreCard {
             line(CheckCategory::Service, "quorum put at risk", &gap),
             (CheckCategory::GetsThere.name(), self.convergence_summary()),
             line(CheckCategory::Status, "inaccurate for too long", &overcount),
-            line(
-                CheckCategory::Manners,
-                "left objects behind or modified objects it does not own",
-                "",
-            ),
+            line(CheckCategory::Manners, bad_manners, ""),
             ("not offered", format!("{} of the scenarios", self.not_offered.len())),
             ("inconclusive", format!("{inconclusive} of the runs")),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
@@ -148,9 +145,8 @@ mod tests {
     #[test]
     fn an_undecided_run_is_inconclusive() {
         let run = scored_run("a", &json!({"verdict": "undecided", "reason": "could not decide"}));
-        let lines = BTreeMap::from_iter(
-            ScoreCard { runs: vec![run], ..ScoreCard::default() }.summary_rows(),
-        );
+        let card = ScoreCard { runs: vec![run], ..ScoreCard::default() };
+        let lines = BTreeMap::from_iter(card.summary_rows());
         assert_eq!(lines["inconclusive"], "1 of the runs");
         assert!(lines["service"].ends_with("longest gap in writes not measured"), "{lines:?}");
     }

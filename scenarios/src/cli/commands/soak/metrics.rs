@@ -89,13 +89,9 @@ impl SoakMetrics {
     fn encode_metrics(&self) -> Result<String, fmt::Error> {
         let (reached, database) = self.0.lock().clone();
         let (mut registry, clients) = (Registry::with_prefix("soak"), reached.clients);
-        let unknown = clients.unknown;
+        let (seconds, unknown) = (reached.world.as_secs(), clients.unknown);
         for (name, help, count) in [
-            (
-                "world_seconds",
-                "Duration of the checked client history, in scenario time",
-                reached.world.as_secs(),
-            ),
+            ("world_seconds", "Duration of the checked client history, in scenario time", seconds),
             ("episodes", "Completed fault episodes", reached.episodes),
             ("faults", "Faults that were injected", reached.faults),
             ("drills", "Backups that were restored and verified", reached.drills),
@@ -107,15 +103,11 @@ impl SoakMetrics {
             registry.register(name, help, ConstCounter::new(count));
         }
         let gap = clients.longest_stall_ms as f64 / 1000.0;
-        let (failed, database) = (f64::from(reached.failed.is_some()), database as f64);
+        let (failed, bytes) = (f64::from(reached.failed.is_some()), database as f64);
         let gauges = [
             ("failed", "Whether the soak run has found a failure", failed),
             ("longest_write_gap_seconds", "Longest time between two acknowledged writes", gap),
-            (
-                "database_bytes",
-                "Size of the largest member database in the latest sample",
-                database,
-            ),
+            ("database_bytes", "Size of the largest member database in the latest sample", bytes),
         ];
         let memory = memory_kib("self", "VmRSS:").map(|kib| (kib * 1024) as f64);
         let memory =

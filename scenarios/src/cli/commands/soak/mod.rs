@@ -70,10 +70,8 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError>
     }
     let mut reporter =
         SoakReporter::start(options, subject, journal, &request.scenario, before, metrics);
-    let ran = world
-        .run(&request, &mut |event| reporter.handle_event(event))
-        .map_err(|failed| CommandError::Cannot(failed.to_string()))?;
-    reporter.finish(ran)
+    let ran = world.run(&request, &mut |event| reporter.handle_event(event));
+    reporter.finish(ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?)
 }
 
 fn report_already_finished(options: &cli::SoakArgs, reached: SoakCheckpoint) -> Verdict {
@@ -187,12 +185,10 @@ fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
     let schedule =
         options.backups.map(|every| SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]));
     create.instructions.extend(schedule);
+    let planted = options.planted.map(|it| it.name.to_owned());
     Scenario {
         story: vec!["The initial cluster of a soak run.".to_owned()],
-        run_as: ScenarioOptions {
-            planted: options.planted.map(|it| it.name.to_owned()),
-            ..ScenarioOptions::default()
-        },
+        run_as: ScenarioOptions { planted, ..ScenarioOptions::default() },
         cluster: Cluster {
             name: "demo".to_owned(),
             size: 3,

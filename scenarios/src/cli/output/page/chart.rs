@@ -116,14 +116,11 @@ impl ChartBuilder<'_> {
         for (from, to, margin) in self.time_spans_of_equal_value(|snapshot| snapshot.margin) {
             let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
             let (height, fill, hint) = match margin {
-                None => {
-                    (PIXELS_PER_VOTER, "#e5e7eb", "no member reports the membership".to_owned())
+                None => (PIXELS_PER_VOTER, "#e5e7eb", "no member reports the membership".into()),
+                Some(margin) if margin < 0 => {
+                    let height = PIXELS_PER_VOTER * -margin as f64;
+                    (height, "#c0262d", format!("{} voters short of a majority", -margin))
                 }
-                Some(margin) if margin < 0 => (
-                    PIXELS_PER_VOTER * -margin as f64,
-                    "#c0262d",
-                    format!("{} voters short of a majority", -margin),
-                ),
                 Some(margin) => {
                     let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
                     (height, "#7fb98d", format!("quorum survives {margin} more failures"))
@@ -271,19 +268,16 @@ impl ChartBuilder<'_> {
     }
 
     fn draw_time_axis(&mut self, y: f64) {
-        let every = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 14_400, 86_400]
-            .into_iter()
-            .find(|every| *every as f64 * self.canvas.pixels_per_second() >= 55.0)
-            .unwrap_or(86_400_u64);
+        let intervals = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 14_400, 86_400];
+        let is_legible = |every: &u64| *every as f64 * self.canvas.pixels_per_second() >= 55.0;
+        let every = intervals.into_iter().find(is_legible).unwrap_or(86_400);
         self.draw_horizontal_line(y);
         let first = self.from.as_secs().div_ceil(every) * every;
         for second in (first..=self.end.as_secs()).step_by(every as usize) {
             let x = self.canvas.time_to_x(Duration::from_secs(second));
             self.canvas.draw_line((x, y), (x, y + 4.0), "stroke=\"#9aa3af\"");
-            let text = match second {
-                0..=599 => format!("{second} s"),
-                _ => format!("{} min", second / 60),
-            };
+            let text =
+                if second < 600 { format!("{second} s") } else { format!("{} min", second / 60) };
             let style = "text-anchor=\"middle\" fill=\"#667\"";
             self.canvas.draw_text((x, y + 15.0), &text, style);
         }
@@ -292,8 +286,7 @@ impl ChartBuilder<'_> {
 
     fn draw_violations(&mut self, bottom: f64) {
         let marks = self.log.action_and_violation_markers().iter();
-        let broken: Vec<_> = marks.filter(|it| it.about == MarkerKind::Violation).collect();
-        for mark in broken {
+        for mark in marks.filter(|it| it.about == MarkerKind::Violation) {
             let x = self.canvas.time_to_x(mark.at);
             let style = "stroke=\"#c0262d\" stroke-width=\"2\"";
             self.canvas.draw_line((x, 20.0), (x, bottom), style);
@@ -375,17 +368,16 @@ fn text_width(text: &str) -> f64 {
 /// Stacks `(from, to)` ranges into rows without overlap. Returns each range's row index, and the number of rows.
 fn assign_rows(spans: impl Iterator<Item = (f64, f64)>) -> (Vec<usize>, usize) {
     let mut ends: Vec<f64> = Vec::new();
-    let rows = spans
-        .map(|(from, to)| {
-            let free = ends.iter().position(|end| *end <= from);
-            let row = free.unwrap_or(ends.len());
-            match ends.get_mut(row) {
-                Some(end) => *end = to,
-                None => ends.push(to),
-            }
-            row
-        })
-        .collect();
+    let mut rows = Vec::new();
+    for (from, to) in spans {
+        let free = ends.iter().position(|end| *end <= from);
+        let row = free.unwrap_or(ends.len());
+        match ends.get_mut(row) {
+            Some(end) => *end = to,
+            None => ends.push(to),
+        }
+        rows.push(row);
+    }
     (rows, ends.len().max(1))
 }
 

@@ -205,9 +205,8 @@ mod tests {
                 destructive_calls: Vec::new(),
             })));
         }
-        for (at, about) in
-            [(1, MarkerKind::User), (3, MarkerKind::FaultBegins), (8, MarkerKind::Violation)]
-        {
+        use MarkerKind::{FaultBegins, User, Violation};
+        for (at, about) in [(1, User), (3, FaultBegins), (8, Violation)] {
             log.record_event(&RunEvent::Marked(DiagramMarker {
                 at: Duration::from_secs(at),
                 about,
@@ -248,10 +247,9 @@ mod tests {
             vec![chaos::Violation { invariant: "a rule", at, evidence: String::new() }];
         let html = render_html(&Report { violations, ..long }, &scenario, &sample_run_log());
         let (open, folded) = html.split_once("<details>").expect("later events are collapsed");
-        assert!(
-            open.contains("demo-0: leader") && !open.contains("demo-0: running, not responding")
-        );
-        assert!(folded.contains("demo-0: running, not responding"));
+        let silent = "demo-0: running, not responding";
+        assert!(open.contains("demo-0: leader") && !open.contains(silent));
+        assert!(folded.contains(silent));
         for word in ["<script", "src=", "href=", "url("] {
             assert!(!html.contains(word), "{word}");
         }

@@ -20,9 +20,8 @@ pub(super) fn cluster_changing_write_counts(
 pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.plans_causing(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
-    if let Some(rules) =
-        join_deduplicated_names(acting.map(|(rule, action)| format!("{rule} ({action})")))
-    {
+    let names = acting.map(|(rule, action)| format!("{rule} ({action})"));
+    if let Some(rules) = join_deduplicated_names(names) {
         return Some(rules);
     }
     let in_effect = plans.plans_in_effect();
