@@ -127,9 +127,8 @@ impl FailureContext {
             *self.spent.entry(step.clone()).or_default() += snapshot.at.saturating_sub(self.now);
         }
         self.now = snapshot.at;
-        self.calls.extend(
-            snapshot.destructive_calls.iter().map(|call| attribute_call_to_rule(call, snapshot)),
-        );
+        let calls = snapshot.destructive_calls.iter();
+        self.calls.extend(calls.map(|call| attribute_call_to_rule(call, snapshot)));
         for plan in snapshot.plans.new.iter().filter(|plan| plan.cluster == self.cluster) {
             let LoggedPlan { rule, action, waiting, .. } = plan.clone();
             self.step = action.or(waiting).map(|step| (step, rule));
@@ -188,10 +187,8 @@ mod tests {
     }
 
     fn outcome(verdict: Verdict, reason: &str) -> RunOutcome {
-        RunOutcome {
-            verdict,
-            ..RunOutcomeWithTrace::from_crash(reason.to_owned(), Duration::ZERO).outcome
-        }
+        let crash = RunOutcomeWithTrace::from_crash(reason.to_owned(), Duration::ZERO);
+        RunOutcome { verdict, ..crash.outcome }
     }
 
     fn violation_cause(

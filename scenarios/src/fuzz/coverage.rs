@@ -113,9 +113,8 @@ mod tests {
     fn coverage_is_complete_once_the_sum_has_every_name_that_is_not_exempt() {
         let (mut most, mut rest) = (PlannerCoverage::default(), PlannerCoverage::default());
         for rule in rule_names() {
-            Action::NAMES
-                .iter()
-                .for_each(|action| most.record_plan(&LoggedPlan::with_action(rule, action)));
+            let plans = Action::NAMES.iter().map(|action| LoggedPlan::with_action(rule, action));
+            plans.for_each(|plan| most.record_plan(&plan));
         }
         let skipped = ["Stopping", "ForeignMember", "LoginRequired"];
         for reason in Waiting::NAMES.iter().filter(|reason| !skipped.contains(reason)) {

@@ -115,22 +115,19 @@ impl FairnessChecker {
         }
         let late =
             "an expectation is checked while faults may be active; put `heal everything` before it";
+        let is_unsettled = self.may_be_faulty || self.lost > 0;
         match expectation {
             Expectation::Members { .. } if self.may_be_faulty => Err(late),
             Expectation::Members { .. } => {
                 self.lost = 0;
                 Ok(())
             }
-            Expectation::Stays { .. } if self.may_be_faulty || self.lost > 0 => Err(late),
+            Expectation::Stays { .. } if is_unsettled => Err(late),
             Expectation::Stays { .. } if self.state.awaits_signer => {
                 Err("the cluster is expected to stay unchanged while members restart for a new \
                      certificate")
             }
-            Expectation::WritesReadable | Expectation::SameData
-                if self.may_be_faulty || self.lost > 0 =>
-            {
-                Err(late)
-            }
+            Expectation::WritesReadable | Expectation::SameData if is_unsettled => Err(late),
             Expectation::Beside { .. }
             | Expectation::NothingLeft { .. }
             | Expectation::OnlyVolumesLeft { .. }

@@ -67,6 +67,7 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     pub(super) fn record_run_event(&mut self, event: &RunEvent) {
+        use MarkerKind::{Fault, FaultBegins, User};
         match event {
             RunEvent::Began { .. } => self.steps_began.push(self.now),
             RunEvent::Looked(snapshot) => self.now = self.now.max(snapshot.at),
@@ -78,12 +79,10 @@ impl<'a> FaultInjectionTracker<'a> {
                     self.executed_by.resize(lines, self.now);
                 }
             }
-            RunEvent::Marked(mark) if mark.about == MarkerKind::User => {
+            RunEvent::Marked(mark) if mark.about == User => {
                 self.advance_to_action(&mark.what, mark.at)
             }
-            RunEvent::Marked(mark)
-                if matches!(mark.about, MarkerKind::Fault | MarkerKind::FaultBegins) =>
-            {
+            RunEvent::Marked(mark) if matches!(mark.about, Fault | FaultBegins) => {
                 let injection = (mark.at, mark.what.clone());
                 if self.injected.last() != Some(&injection) {
                     self.injected.push(injection);
@@ -151,11 +150,8 @@ impl<'a> FaultInjectionTracker<'a> {
 /// decrements the matching count. Always true for a fault that no operator call triggers.
 fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
-    let Some(situation) =
-        fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call))
-    else {
-        return true;
-    };
+    let situation = fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call));
+    let Some(situation) = situation else { return true };
     kills.get_mut(&situation).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
 }
 

@@ -216,13 +216,10 @@ mod tests {
             ("expect 5 members within 1m", "demo-4 does not answer"),
         ] {
             let reason = format!("`{line}` did not come true: {missing}");
-            let mut outcome =
-                crate::report::run::RunOutcomeWithTrace::from_crash(reason, Duration::ZERO).outcome;
+            let mut outcome = RunOutcomeWithTrace::from_crash(reason, Duration::ZERO).outcome;
             (outcome.verdict, outcome.unmet) = (Verdict::Liveness, Some(missing.to_owned()));
-            assert_eq!(
-                FuzzRunResult::from_outcome(1, &outcome, 0).symptom.what,
-                "# does not answer"
-            );
+            let result = FuzzRunResult::from_outcome(1, &outcome, 0);
+            assert_eq!(result.symptom.what, "# does not answer");
         }
     }
 }

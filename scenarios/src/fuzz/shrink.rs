@@ -128,10 +128,8 @@ impl Shrinker<'_> {
     }
 
     fn simplify_instruction(&mut self, step: usize, index: usize) -> bool {
-        let Some(instruction) = self.best.steps[step].instructions.get(index).cloned() else {
-            return false;
-        };
-        simpler_instructions(&instruction).into_iter().any(|simpler| {
+        let Some(instruction) = self.best.steps[step].instructions.get(index) else { return false };
+        simpler_instructions(instruction).into_iter().any(|simpler| {
             self.try_edit(|scenario| scenario.steps[step].instructions[index] = simpler)
         })
     }
@@ -156,10 +154,8 @@ fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
     let mut state = initial_state(scenario);
     let mut before = scenario.steps[..step].iter().flat_map(|it| &it.instructions);
     let applied = before.try_for_each(|it| state.apply_instruction(it));
-    let (Ok(()), Some(count), Some(within)) = (applied, state.size, Span::from_millis(300_000))
-    else {
-        return;
-    };
+    let timeout = Span::from_millis(300_000);
+    let (Ok(()), Some(count), Some(within)) = (applied, state.size, timeout) else { return };
     (scenario.cluster.size, scenario.cluster.version) = (count, state.version);
     let instructions =
         vec![CREATE.to_instruction(), Instruction::Expect(Expectation::Members { count, within })];
@@ -183,6 +179,7 @@ fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
 /// Sets the cluster's initial size. Also updates the member count in each expectation that comes before the first
 /// resize or deletion of the cluster.
 fn set_initial_size(scenario: &mut Scenario, size: u32) {
+    use Expectation::{Members, Stays};
     scenario.cluster.size = size;
     for instruction in scenario.steps.iter_mut().flat_map(|it| &mut it.instructions) {
         match instruction {
@@ -191,9 +188,7 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
             {
                 return;
             }
-            Instruction::Expect(
-                Expectation::Members { count, .. } | Expectation::Stays { count, .. },
-            ) => *count = size,
+            Instruction::Expect(Members { count, .. } | Stays { count, .. }) => *count = size,
             _ => {}
         }
     }
@@ -201,13 +196,10 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
 
 /// Returns simpler variants of a wait or fault instruction, the simplest first.
 fn simpler_instructions(instruction: &Instruction) -> Vec<Instruction> {
-    let simpler: Vec<Action> = match instruction {
-        Instruction::Do(Action::Wait(span)) => {
-            shorter_spans(*span).into_iter().map(Action::Wait).collect()
-        }
-        Instruction::Do(Action::Strike(fault)) => {
-            simpler_faults(*fault).into_iter().map(Action::Strike).collect()
-        }
+    let Instruction::Do(action) = instruction else { return Vec::new() };
+    let simpler: Vec<Action> = match action {
+        Action::Wait(span) => shorter_spans(*span).into_iter().map(Action::Wait).collect(),
+        Action::Strike(fault) => simpler_faults(*fault).into_iter().map(Action::Strike).collect(),
         _ => Vec::new(),
     };
     simpler.into_iter().map(Instruction::Do).collect()
@@ -224,14 +216,12 @@ fn simpler_faults(scheduled: ScheduledFault) -> Vec<ScheduledFault> {
     let after = |delay| ScheduledFault { trigger: FaultTrigger::In(delay), fault };
     let mut simpler: Vec<_> = delays.into_iter().map(after).collect();
     for span in fault.duration().map(shorter_spans).into_iter().flatten() {
-        let fault = fault.with_duration(span);
-        simpler.push(ScheduledFault { trigger, fault });
+        simpler.push(ScheduledFault { trigger, fault: fault.with_duration(span) });
     }
     if let Some((nth, call)) = fault.trigger_call() {
         let earlier = [1, nth / 2, nth - 1].into_iter().filter(|nth| *nth > 0);
-        let earlier = earlier
-            .map(|nth| ScheduledFault { trigger, fault: fault.with_trigger_call(nth, call) });
-        simpler.extend(earlier);
+        let earlier = earlier.map(|nth| fault.with_trigger_call(nth, call));
+        simpler.extend(earlier.map(|fault| ScheduledFault { trigger, fault }));
     }
     simpler
 }

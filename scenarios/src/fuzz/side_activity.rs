@@ -92,19 +92,15 @@ pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRn
 /// Occasionally adds one maintenance request to a random step: a pause, a hold on restarts, or a restart of all
 /// members. A pause or hold ends just before the step's faults are healed.
 pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut SmallRng) {
+    let pause_or_hold = PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY;
     let (first, last) = match random.random::<f64>() {
         it if it < PAUSE_PROBABILITY => (&PAUSE, Some(&RESUME)),
-        it if it < PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY => {
-            (&REQUIRE_RESTART_APPROVAL, Some(&APPROVE_RESTARTS))
-        }
-        it if it < PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY + RESTART_ALL_PROBABILITY => {
-            (&RESTART_ALL, None)
-        }
+        it if it < pause_or_hold => (&REQUIRE_RESTART_APPROVAL, Some(&APPROVE_RESTARTS)),
+        it if it < pause_or_hold + RESTART_ALL_PROBABILITY => (&RESTART_ALL, None),
         _ => return,
     };
-    let Some((step, healed)) = pick_step_with_faults(steps, random, is_random_change_step) else {
-        return;
-    };
+    let chosen = pick_step_with_faults(steps, random, is_random_change_step);
+    let Some((step, healed)) = chosen else { return };
     let at = random.random_range(0..=last_wait_index(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.to_instruction()));
     step.instructions.insert(at, first.to_instruction());
@@ -126,18 +122,13 @@ pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng
 /// Schedules backups during a step's faults and expects two restore drills to pass afterwards. Also adds a user's
 /// Service with its own label selector, which must not route clients to the drill cluster.
 pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut SmallRng) {
-    let [Some(every), Some(stored), Some(within)] =
-        [120_000, 10_000, DRILL_TIMEOUT_MS].map(Span::from_millis)
-    else {
-        return;
-    };
+    let spans = [120_000, 10_000, DRILL_TIMEOUT_MS].map(Span::from_millis);
+    let [Some(every), Some(stored), Some(within)] = spans else { return };
     // Other steps delete the cluster or depend on a specific backup.
     let fits = |step: &Step| is_random_change_step(step) && expects_running_members(step);
     let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
-    let mut before = vec![
-        CREATE_USER_SERVICE.to_instruction(),
-        SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]),
-    ];
+    let schedule = SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]);
+    let mut before = vec![CREATE_USER_SERVICE.to_instruction(), schedule];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
         before.push(ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(stored)]));
     }
@@ -150,9 +141,8 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
 /// Returns the index of the step's last `wait` before its `heal everything` at index `healed`. Actions inserted before
 /// that wait leave the operator time to update the status before expectations are checked.
 fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
-    step.instructions[..healed]
-        .iter()
-        .rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
+    let before_heal = &step.instructions[..healed];
+    before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
 }
 
 fn is_random_change_step(step: &Step) -> bool {
@@ -160,18 +150,16 @@ fn is_random_change_step(step: &Step) -> bool {
 }
 
 fn expects_running_members(step: &Step) -> bool {
-    step.instructions.iter().any(
-        |it| matches!(it, Instruction::Expect(Expectation::Members { count, .. }) if *count > 0),
-    )
+    let mut lines = step.instructions.iter();
+    lines.any(|it| matches!(it, Instruction::Expect(Expectation::Members { count: 1.., .. })))
 }
 
 /// Creates an EtcdUser during a step's faults. Expects its certificate to be accepted, and to be denied once the
 /// EtcdUser is deleted. etcd authentication stays enabled.
 pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
     let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else { return };
-    let Some((step, healed)) = pick_step_with_faults(steps, random, expects_running_members) else {
-        return;
-    };
+    let chosen = pick_step_with_faults(steps, random, expects_running_members);
+    let Some((step, healed)) = chosen else { return };
     let expect = |admitted| Instruction::Expect(Expectation::Tenant { admitted, within });
     let after = [expect(true), DELETE_ETCD_USER.to_instruction(), expect(false)];
     step.instructions.splice(healed + 1..=healed, after);

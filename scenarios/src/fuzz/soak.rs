@@ -47,9 +47,8 @@ impl EpisodeGenerator for GeneratedEpisodes {
         (generator.fills_up, generator.goes_back) = (self.fills_up, self.goes_back);
         let (mut space, mut back) = (seed.stream("space"), seed.stream("back"));
         Box::new((1..).map(move |number| {
-            let mut step = if space.random_bool(FULL_DATABASE_PROBABILITY)
-                && generator.can_fill_database()
-            {
+            let wants_to_fill = space.random_bool(FULL_DATABASE_PROBABILITY);
+            let mut step = if wants_to_fill && generator.can_fill_database() {
                 let mut full = generator.full_database_step();
                 full.instructions.push(DELETE_FILLER_DATA.to_instruction());
                 full
@@ -59,8 +58,7 @@ impl EpisodeGenerator for GeneratedEpisodes {
                 generator.random_change_step(number)
             };
             if generator.desired_size() > 0 {
-                let readable = Expectation::WritesReadable;
-                step.instructions.push(Instruction::Expect(readable));
+                step.instructions.push(Instruction::Expect(Expectation::WritesReadable));
             }
             generator.redraw_fault_kinds(&kinds);
             step

@@ -108,20 +108,19 @@ impl Worker {
         limit: Duration,
         is_unwanted: impl Fn() -> bool,
     ) -> Result<TaskResult, WorkerError> {
+        use RecvTimeoutError::{Disconnected, Timeout};
         let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
         writeln!(self.tasks, "{line}").map_err(|_| WorkerError::Dead)?;
         let began = real_monotonic_time();
         loop {
             match self.lines.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => return serde_json::from_str(&line).map_err(|_| WorkerError::Dead),
-                Err(RecvTimeoutError::Disconnected) => return Err(WorkerError::Dead),
-                Err(RecvTimeoutError::Timeout) if is_unwanted() => {
-                    return Err(WorkerError::Unwanted);
-                }
-                Err(RecvTimeoutError::Timeout) if real_monotonic_time() - began > limit => {
+                Err(Disconnected) => return Err(WorkerError::Dead),
+                Err(Timeout) if is_unwanted() => return Err(WorkerError::Unwanted),
+                Err(Timeout) if real_monotonic_time() - began > limit => {
                     return Err(WorkerError::Late(limit.as_secs()));
                 }
-                Err(RecvTimeoutError::Timeout) => {}
+                Err(Timeout) => {}
             }
         }
     }

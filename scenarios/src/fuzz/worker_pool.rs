@@ -63,8 +63,7 @@ impl WorkerPool {
             }
             over.store(true, Ordering::Relaxed);
             let ended = workers.into_iter().try_for_each(|worker| {
-                let end = worker.join();
-                end.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             });
             while continues && let Ok(answer) = receiver.try_recv() {
                 continues = on_result(answer);

@@ -76,9 +76,8 @@ pub(crate) fn check_known(text: &str) -> Result<(), UnknownPlaceholder> {
 
 /// Whether `text` could be `template` with its placeholders filled in. Compares only up to the first placeholder.
 pub(crate) fn matches_template(template: &str, text: &str) -> bool {
-    template
-        .split_once(PLACEHOLDER_PREFIX)
-        .map_or(template == text, |(literal, _)| text.starts_with(literal))
+    let parts = template.split_once(PLACEHOLDER_PREFIX);
+    parts.map_or(template == text, |(literal, _)| text.starts_with(literal))
 }
 
 #[cfg(test)]

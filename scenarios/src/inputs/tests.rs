@@ -3,7 +3,7 @@
 use chaos::json_path::is_within;
 use serde_json::{Value, json};
 
-use super::{INPUT_TABLE, SpecValidity};
+use super::{INPUT_TABLE, SpecValidity::*};
 
 /// Returns the dotted paths of all leaf fields of a schema, descending into the items of object lists.
 fn leaf_paths(schema: &Value, path: &str) -> Vec<String> {
@@ -79,21 +79,16 @@ fn every_documented_annotation_has_a_row() {
 fn a_spec_is_valid_only_if_the_table_says_so() {
     let store = json!({"volume": {"claimName": "backups"}});
     let restore = json!({"cluster": "default/demo", "store": store, "to": "2026-12-20T10:03:00Z"});
+    let compaction = json!({"autoCompactionMode": "revision", "autoCompactionRetention": "1m"});
     let cases = [
-        (json!({"size": 3, "tls": {}}), SpecValidity::Valid),
-        (
-            json!({"backup": {"store": store}, "bootstrap": {"restore": restore}}),
-            SpecValidity::Valid,
-        ),
-        (json!({"size": 4}), SpecValidity::Unknown),
-        (json!({"size": 3, "colour": "red"}), SpecValidity::Unknown),
-        (json!({"size": 3, "tls": {"issuerRef": {}}}), SpecValidity::Unknown),
-        (json!({"backup": {"store": store, "continuous": {}}}), SpecValidity::Unknown),
-        (json!({"size": 12, "colour": "red"}), SpecValidity::Invalid),
-        (
-            json!({"options": {"autoCompactionMode": "revision", "autoCompactionRetention": "1m"}}),
-            SpecValidity::Invalid,
-        ),
+        (json!({"size": 3, "tls": {}}), Valid),
+        (json!({"backup": {"store": store}, "bootstrap": {"restore": restore}}), Valid),
+        (json!({"size": 4}), Unknown),
+        (json!({"size": 3, "colour": "red"}), Unknown),
+        (json!({"size": 3, "tls": {"issuerRef": {}}}), Unknown),
+        (json!({"backup": {"store": store, "continuous": {}}}), Unknown),
+        (json!({"size": 12, "colour": "red"}), Invalid),
+        (json!({"options": compaction}), Invalid),
     ];
     for (spec, expected) in cases {
         assert_eq!(INPUT_TABLE.validity(&spec), expected, "{spec}");

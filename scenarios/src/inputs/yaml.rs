@@ -115,10 +115,8 @@ mod tests {
 
     #[test]
     fn a_leading_zero_means_octal() {
-        assert_eq!(
-            "{mode: 0400}".parse::<YamlFlowMapping>().map(|it| it.value),
-            Ok(json!({"mode": 256}))
-        );
+        let parsed = "{mode: 0400}".parse::<YamlFlowMapping>();
+        assert_eq!(parsed.map(|it| it.value), Ok(json!({"mode": 256})));
     }
 
     #[test]

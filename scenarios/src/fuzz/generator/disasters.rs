@@ -68,16 +68,12 @@ impl ScenarioGenerator {
             instructions.extend(wait_instruction(5_000));
             // Upgrades and volume expansions cannot be undone, so the user requests them again.
             if self.state.version != version {
-                self.push_action(
-                    &mut instructions,
-                    UPGRADE.with_args([SlotValue::Version(version)]),
-                );
+                let upgrade = UPGRADE.with_args([SlotValue::Version(version)]);
+                self.push_action(&mut instructions, upgrade);
             }
             if self.state.volume != volume {
-                self.push_action(
-                    &mut instructions,
-                    GROW_VOLUMES.with_args([SlotValue::Number(volume)]),
-                );
+                let grow = GROW_VOLUMES.with_args([SlotValue::Number(volume)]);
+                self.push_action(&mut instructions, grow);
             }
         }
         instructions.extend(wait_instruction(20_000));
@@ -189,10 +185,8 @@ impl ScenarioGenerator {
 
     fn push_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
-            self.push_action(
-                instructions,
-                ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(span)]),
-            );
+            let enable = ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(span)]);
+            self.push_action(instructions, enable);
             // Only points in time after the first full backup can be restored.
             instructions.extend(expect_status_contains("Continuous"));
         }

@@ -83,9 +83,8 @@ impl UnscriptedFaults {
         let definition = kind.definition();
         let removes_nodes = definition.place == FaultLocation::Node && definition.destroys_data;
         let hits_one = kind.peer().is_some() || definition.damage.is_some() || removes_nodes;
-        let possible = WEIGHTED_TARGETS
-            .into_iter()
-            .filter(|(target, _)| !(hits_one && target.selects_multiple_members()));
+        let all = WEIGHTED_TARGETS.into_iter();
+        let possible = all.filter(|(target, _)| !(hits_one && target.selects_multiple_members()));
         let weighted: Vec<FaultTarget> =
             possible.flat_map(|(target, weight)| std::iter::repeat_n(target, weight)).collect();
         weighted.choose(&mut self.random).copied()
@@ -93,15 +92,14 @@ impl UnscriptedFaults {
 
     /// Draws a fault duration: 70% are short, 20% end just before or after a cluster timeout, and 10% are long.
     fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
-        let drawn = match self.random.random_range(0..10) {
-            0..7 => {
-                draw_log_uniform(&mut self.random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?
-            }
+        let random = &mut self.random;
+        let drawn = match random.random_range(0..10) {
+            0..7 => draw_log_uniform(random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?,
             7..9 => {
-                let timeout = CLUSTER_TIMEOUTS_SECS.choose(&mut self.random)?;
-                Span::from_millis(self.random.random_range(timeout - 5..=timeout + 20) * 1_000)?
+                let timeout = CLUSTER_TIMEOUTS_SECS.choose(random)?;
+                Span::from_millis(random.random_range(timeout - 5..=timeout + 20) * 1_000)?
             }
-            _ => draw_log_uniform(&mut self.random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
+            _ => draw_log_uniform(random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,
         };
         let is_expensive = kind.definition().is_expensive;
         let longest = if is_expensive { MAX_EXPENSIVE_FAULT_DURATION } else { MAX_FAULT_DURATION };

@@ -8,7 +8,10 @@ use crate::{
     inputs::INPUT_TABLE,
     scenario::{
         Action, Expectation, Instruction, Oracle, Span,
-        actions::{generic, manual_changes::REMOVE_POD_QUOTA},
+        actions::{
+            generic::{FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_ADVICE},
+            manual_changes::REMOVE_POD_QUOTA,
+        },
         slot::SlotValue,
     },
 };
@@ -25,9 +28,7 @@ impl UnscriptedGenerator {
     /// it to. These steps do not approve maintenance, because the operator must make repairs without approval.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push_if_valid(Instruction::Do(Action::Heal));
-        self.push_if_valid(
-            generic::FOLLOW_URGENT_ADVICE.with_args([SlotValue::Span(Span::SECOND)]),
-        );
+        self.push_if_valid(FOLLOW_URGENT_ADVICE.with_args([SlotValue::Span(Span::SECOND)]));
         self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
         let patch = self.spec.remove_convergence_blockers();
         self.push_patch(patch);
@@ -53,9 +54,7 @@ impl UnscriptedGenerator {
     }
 
     pub(super) fn push_convergence_phase(&mut self) {
-        self.push_if_valid(
-            generic::FOLLOW_ALL_STATUS_ADVICE.with_args([SlotValue::Span(Span::SECOND)]),
-        );
+        self.push_if_valid(FOLLOW_ALL_STATUS_ADVICE.with_args([SlotValue::Span(Span::SECOND)]));
         self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
         if INPUT_TABLE.has_reachable_store(self.spec.valid_spec()) {
             self.push_oracle_expectation(Oracle::BackupSucceeds, BACKUP_OR_STARTUP_TIMEOUT_SECS);
@@ -78,10 +77,8 @@ impl UnscriptedGenerator {
         };
         self.create_prerequisites();
         if let Some(patch) = patch {
-            self.push_oracle_expectation(
-                Oracle::EditHasEffect(patch),
-                BACKUP_OR_STARTUP_TIMEOUT_SECS,
-            );
+            let oracle = Oracle::EditHasEffect(patch);
+            self.push_oracle_expectation(oracle, BACKUP_OR_STARTUP_TIMEOUT_SECS);
         }
     }
 

@@ -48,9 +48,8 @@ pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
     let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
     let mut steps = vec![generator.build_step("create", UnscriptedGenerator::push_creation_phase)];
-    steps.push(
-        generator.build_step("overlapping operations", UnscriptedGenerator::push_random_operations),
-    );
+    let push_operations = UnscriptedGenerator::push_random_operations;
+    steps.push(generator.build_step("overlapping operations", push_operations));
     steps.push(generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase));
     if !generator.is_safety_only {
         steps.push(generator.build_step("converge", UnscriptedGenerator::push_convergence_phase));
@@ -98,10 +97,8 @@ struct UnscriptedGenerator {
 impl UnscriptedGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
         let mut random = seed.stream("operations");
-        let mut spec = SpecGenerator::with_random_spec(
-            &mut seed.stream("spec"),
-            surroundings.environment.tainted,
-        );
+        let is_tainted = surroundings.environment.tainted;
+        let mut spec = SpecGenerator::with_random_spec(&mut seed.stream("spec"), is_tainted);
         let prefix = prefix::maybe_choose_prefix(&mut seed.stream("prefix"), kinds, &mut spec);
         let is_narrow = random.random_bool(FEW_OPERATIONS_PROBABILITY);
         if is_narrow {
@@ -152,10 +149,8 @@ impl UnscriptedGenerator {
 
     /// Creates the objects that the spec refers to, and that do not exist yet.
     fn create_prerequisites(&mut self) {
-        let names: Vec<_> = INPUT_TABLE
-            .fields_set_in(self.spec.valid_spec())
-            .flat_map(|(_, it)| &it.prepare)
-            .collect();
+        let fields = INPUT_TABLE.fields_set_in(self.spec.valid_spec());
+        let names: Vec<_> = fields.flat_map(|(_, it)| &it.prepare).collect();
         for name in names {
             if self.prepared.insert(name) {
                 self.push_random_line(&INPUT_TABLE.prerequisites[name]);

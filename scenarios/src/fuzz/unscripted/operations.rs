@@ -57,9 +57,8 @@ impl UnscriptedGenerator {
         self.change_advice_policy();
         match self.prefix {
             Some(prefix) => self.push_prefix(prefix),
-            None => {
-                self.push_wait(if self.hurried > 0 { 100 } else { 10_000 * (1 + self.slowdown) })
-            }
+            None if self.hurried > 0 => self.push_wait(100),
+            None => self.push_wait(10_000 * (1 + self.slowdown)),
         }
     }
 
@@ -79,19 +78,13 @@ impl UnscriptedGenerator {
     }
 
     fn choose_operations(&mut self) -> Vec<(RandomOperationKind, u32)> {
+        use RandomOperationKind::{Annotate, Other};
+        let weight = INPUT_TABLE_OPERATION_WEIGHT;
         let annotations =
             INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenSettable::Always);
-        let annotations = annotations.map(|(key, it)| {
-            (RandomOperationKind::Annotate(key, it), it.odds, INPUT_TABLE_OPERATION_WEIGHT)
-        });
+        let annotations = annotations.map(|(key, it)| (Annotate(key, it), it.odds, weight));
         let actions = INPUT_TABLE.actions.iter();
-        let actions = actions.map(|it| {
-            (
-                RandomOperationKind::Other(&it.lines, &it.needs),
-                it.odds,
-                INPUT_TABLE_OPERATION_WEIGHT,
-            )
-        });
+        let actions = actions.map(|it| (Other(&it.lines, &it.needs), it.odds, weight));
         let all = BUILT_IN_OPERATIONS.into_iter().chain(annotations).chain(actions);
         if self.is_narrow {
             return self.choose_few_operations(all.collect());
@@ -105,55 +98,47 @@ impl UnscriptedGenerator {
         &mut self,
         mut all: Vec<(RandomOperationKind, f64, u32)>,
     ) -> Vec<(RandomOperationKind, u32)> {
+        use RandomOperationKind::*;
         all.retain(|(operation, ..)| match operation {
-            RandomOperationKind::Edit
-            | RandomOperationKind::EditAndUndo
-            | RandomOperationKind::Mistake => false,
-            RandomOperationKind::ChangeReaction | RandomOperationKind::RepeatAdvice => false,
-            RandomOperationKind::Annotate(_, row) => self.spec_has_paths(&row.needs),
-            RandomOperationKind::Other(_, needs) => self.spec_has_paths(needs),
-            RandomOperationKind::Fault
-            | RandomOperationKind::LoseData
-            | RandomOperationKind::Damage
-            | RandomOperationKind::Recreate => true,
+            Edit | EditAndUndo | Mistake | ChangeReaction | RepeatAdvice => false,
+            Annotate(_, row) => self.spec_has_paths(&row.needs),
+            Other(_, needs) => self.spec_has_paths(needs),
+            Fault | LoseData | Damage | Recreate => true,
         });
         let count = self.random.random_range(1..=2);
         let chosen = choose_weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
         let weighted = chosen.into_iter().map(|(operation, ..)| (operation, 2));
-        weighted.chain([(RandomOperationKind::Edit, 3)]).collect()
+        weighted.chain([(Edit, 3)]).collect()
     }
 
     /// Appends the instructions for `operation`. Returns false if it is impossible in the current state.
     fn push_operation(&mut self, operation: RandomOperationKind) -> bool {
+        use RandomOperationKind::*;
         match operation {
-            RandomOperationKind::Edit => {
+            Edit => {
                 let patch = self.spec.random_edit(&mut self.random);
                 self.push_patch(patch)
             }
-            RandomOperationKind::EditAndUndo => {
-                self.push_operation(RandomOperationKind::Edit) && {
+            EditAndUndo => {
+                self.push_operation(Edit) && {
                     self.push_random_wait();
                     let patch = self.spec.undo_last_edit();
                     self.push_patch(patch);
                     true
                 }
             }
-            RandomOperationKind::Mistake => {
+            Mistake => {
                 let patch = self.spec.set_invalid_value(&mut self.random);
                 self.push_patch(patch)
             }
-            RandomOperationKind::Annotate(key, row) => self.annotate(key, row),
-            RandomOperationKind::Other(lines, needs) => {
-                self.spec_has_paths(needs) && self.push_random_line(lines)
-            }
-            RandomOperationKind::Fault => {
-                self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault))
-            }
-            RandomOperationKind::LoseData => self.push_data_loss_fault(),
-            RandomOperationKind::Damage => self.push_corruption_fault(|_| true),
-            RandomOperationKind::Recreate => self.recreate_cluster(),
-            RandomOperationKind::ChangeReaction => self.change_advice_policy(),
-            RandomOperationKind::RepeatAdvice => {
+            Annotate(key, row) => self.annotate(key, row),
+            Other(lines, needs) => self.spec_has_paths(needs) && self.push_random_line(lines),
+            Fault => self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault)),
+            LoseData => self.push_data_loss_fault(),
+            Damage => self.push_corruption_fault(|_| true),
+            Recreate => self.recreate_cluster(),
+            ChangeReaction => self.change_advice_policy(),
+            RepeatAdvice => {
                 self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
             }
         }
@@ -175,9 +160,8 @@ impl UnscriptedGenerator {
 
     pub(super) fn push_patch(&mut self, patch: Option<YamlFlowMapping>) -> bool {
         self.create_prerequisites();
-        patch.is_some_and(|patch| {
-            self.push_if_valid(generic::PATCH_SPEC.with_args([SlotValue::Yaml(patch)]))
-        })
+        let Some(patch) = patch else { return false };
+        self.push_if_valid(generic::PATCH_SPEC.with_args([SlotValue::Yaml(patch)]))
     }
 
     /// Sets the annotation `key` to a random valid value from `row`, or may remove it if it is already set.

@@ -18,16 +18,12 @@ pub(super) fn maybe_choose_prefix(
     kinds: &[Fault],
     spec: &mut SpecGenerator,
 ) -> Option<&'static ScenarioPrefix> {
-    let is_allowed = |line: Instruction| match line {
-        Instruction::Do(Action::Strike(it)) => {
-            kinds.iter().any(|kind| kind.kind_name() == it.fault.kind_name())
-        }
-        _ => true,
+    let is_allowed = |line: Instruction| {
+        let Instruction::Do(Action::Strike(it)) = line else { return true };
+        kinds.iter().any(|kind| kind.kind_name() == it.fault.kind_name())
     };
-    let prefix = INPUT_TABLE
-        .prefixes
-        .choose(random)
-        .filter(|_| random.random_bool(FIXED_OPENING_PROBABILITY))?;
+    let prefix = INPUT_TABLE.prefixes.choose(random);
+    let prefix = prefix.filter(|_| random.random_bool(FIXED_OPENING_PROBABILITY))?;
     // A cluster that joins another one has no members of its own at first.
     let fits = prefix_instructions(prefix).all(is_allowed) && !spec.has_field("bootstrap.join");
     (fits && spec.merge_patch_if_valid(&prefix.spec, WhenSettable::FirstCreation)).then_some(prefix)

@@ -42,11 +42,8 @@ pub(super) struct SpecGenerator {
 impl SpecGenerator {
     /// Randomly chooses the spec fields that this scenario may edit, and generates the initial spec.
     pub(super) fn with_random_spec(random: &mut SmallRng, needs_toleration: bool) -> Self {
-        let rows = INPUT_TABLE
-            .fields
-            .iter()
-            .filter(|(_, it)| random.random_bool(it.probability()))
-            .collect();
+        let fields = INPUT_TABLE.fields.iter();
+        let rows = fields.filter(|(_, it)| random.random_bool(it.probability())).collect();
         let valid = json!({"storage": {"size": "1Gi"}});
         let mut spec =
             Self { valid, mistake: None, previous: Value::Null, rows, needs_toleration: false };
@@ -64,11 +61,11 @@ impl SpecGenerator {
         for row in spec.rows.clone() {
             // External etcd members have no tolerations.
             let is_first = row.1.when == WhenSettable::FirstCreation && !needs_toleration;
-            if is_first
+            let is_chosen = is_first
                 || row.1.when == WhenSettable::Always
-                    && random.random_bool(set_at_creation_probability(row.1))
-            {
-                spec.try_set_if_unset(row, WhenSettable::FirstCreation, random);
+                    && random.random_bool(set_at_creation_probability(row.1));
+            if is_chosen && !spec.has_field(row.0) {
+                spec.try_set_fields(vec![row], WhenSettable::FirstCreation, random);
             }
         }
         spec
@@ -76,14 +73,11 @@ impl SpecGenerator {
 
     /// Restricts random edits to one or two spec fields with an immediate effect. Commonly used fields are preferred.
     pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
-        let rows = INPUT_TABLE
-            .fields
-            .iter()
-            .filter(|(_, it)| !it.latent && it.when == WhenSettable::Always);
+        let fields = INPUT_TABLE.fields.iter();
+        let rows = fields.filter(|(_, it)| !it.latent && it.when == WhenSettable::Always);
         let count = random.random_range(1..=2);
-        self.rows = choose_weighted_subset(random, rows.collect(), count, |(_, it)| {
-            it.probability().powi(2)
-        });
+        let weight = |(_, field): &FieldPathAndInputs| field.probability().powi(2);
+        self.rows = choose_weighted_subset(random, rows.collect(), count, weight);
     }
 
     pub(super) fn valid_spec(&self) -> &Value {
@@ -194,10 +188,9 @@ impl SpecGenerator {
             let mut candidate = self.valid.clone();
             set_random_values(&mut candidate, vec![row], random);
             // Replacing a section would remove its fields, and those may have no immediate effect.
+            let mut nested = INPUT_TABLE.fields_under(row.0);
             let replaces_section = json_path::get(&self.valid, row.0).is_some_and(Value::is_object)
-                && INPUT_TABLE
-                    .fields_under(row.0)
-                    .any(|(path, field)| field.latent && self.has_field(path));
+                && nested.any(|(path, field)| field.latent && self.has_field(path));
             let is_visible = !replaces_section
                 && !row.1.permanent
                 && candidate["size"] != 0
@@ -229,20 +222,9 @@ impl SpecGenerator {
         let restores = restores && self.has_field("backup.store");
         let rows = INPUT_TABLE.fields.iter().filter(|_| restores);
         for row in rows.filter(|(_, it)| it.when == WhenSettable::Recreation) {
-            if random.random_bool(row.1.probability()) {
-                self.try_set_if_unset(row, WhenSettable::Recreation, random);
+            if random.random_bool(row.1.probability()) && !self.has_field(row.0) {
+                self.try_set_fields(vec![row], WhenSettable::Recreation, random);
             }
-        }
-    }
-
-    fn try_set_if_unset(
-        &mut self,
-        row: FieldPathAndInputs,
-        when: WhenSettable,
-        random: &mut SmallRng,
-    ) {
-        if !self.has_field(row.0) {
-            self.try_set_fields(vec![row], when, random);
         }
     }
 

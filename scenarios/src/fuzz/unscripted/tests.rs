@@ -44,12 +44,8 @@ fn every_seed_gives_a_fair_scenario_that_parses_back() {
 
 #[test]
 fn every_row_of_the_table_is_generated() {
-    let mut missing: BTreeSet<&str> = INPUT_TABLE
-        .fields
-        .keys()
-        .chain(INPUT_TABLE.annotations.keys())
-        .map(String::as_str)
-        .collect();
+    let names = INPUT_TABLE.fields.keys().chain(INPUT_TABLE.annotations.keys());
+    let mut missing: BTreeSet<&str> = names.map(String::as_str).collect();
     for action in SCENARIOS.iter().flat_map(user_actions) {
         missing.retain(|name| {
             *name != action.annotation_key()
