@@ -31,9 +31,8 @@ pub(crate) fn recommended_commands(
         let mut commands =
             condition.message.split('`').skip(1).step_by(2).filter(|it| !is_quoted(it));
         let deletions: Vec<_> = commands.clone().filter_map(parse_delete_command).collect();
-        commands
-            .find_map(parse_annotate_command)
-            .or((!deletions.is_empty()).then_some(RecommendedCommand::Delete(deletions)))
+        let delete = (!deletions.is_empty()).then_some(RecommendedCommand::Delete(deletions));
+        commands.find_map(parse_annotate_command).or(delete)
     })
 }
 
@@ -55,9 +54,8 @@ pub(crate) fn mentions_manual_step(resource: &ObservedCluster, step: &str) -> bo
 fn parse_annotate_command(command: &str) -> Option<RecommendedCommand> {
     let (before, value) = command.strip_prefix("kubectl annotate etcdcluster ")?.split_once('=')?;
     // Placeholders stand for the time that the shell would insert and the backup name that the user would.
-    let value = value
-        .replace("$(date -u +%FT%TZ)", "${time}")
-        .replace("BACKUP", placeholder::BACKUP_PLACEHOLDER);
+    let value = value.replace("$(date -u +%FT%TZ)", "${time}");
+    let value = value.replace("BACKUP", placeholder::BACKUP_PLACEHOLDER);
     Some(RecommendedCommand::Annotate { key: before.rsplit(' ').next()?.to_owned(), value })
 }
 
@@ -165,10 +163,8 @@ mod tests {
     #[test]
     fn a_slow_user_runs_stale_advice_and_can_repeat_it() {
         let (mut reader, at) = (SimulatedUser::default(), Duration::from_secs);
-        let (advises, silent) = (
-            resource_with_message(&format!("`{ANNOTATE_COMMAND} a=1`")),
-            resource_with_message("all is well"),
-        );
+        let advises = resource_with_message(&format!("`{ANNOTATE_COMMAND} a=1`"));
+        let silent = resource_with_message("all is well");
         assert_eq!(reader.take_due_advice(&advises, at(0)), None, "advice is ignored at first");
         reader
             .set_policy(Some(AdviceFollowingPolicy { delay: at(30), approves_maintenance: false }));

@@ -142,10 +142,8 @@ mod tests {
 
     /// Builds an observation of a stable one-member cluster that runs version `runs` while the spec says `wanted`.
     fn observation(runs: &str, wanted: &str, awaits_approval: bool) -> Observation {
-        let list = MemberList {
-            linearizable: true,
-            members: vec![ListedMember { id: 1, ..ListedMember::default() }],
-        };
+        let members = vec![ListedMember { id: 1, ..ListedMember::default() }];
+        let list = MemberList { linearizable: true, members };
         let version = runs.to_owned();
         let member =
             MemberStatus { id: 1, leader: 1, version, list: Some(list), ..MemberStatus::default() };
@@ -176,10 +174,8 @@ mod tests {
             observed.at += STALE_REJECTION_PERIOD;
             oracle.find_spec_violation(&observed, &cluster, false).map(|it| it.invariant)
         };
-        assert_eq!(
-            [broken(3, 1), broken(4, 1), broken(12, 1)],
-            [Some(VALID_SPEC_ACCEPTED_INVARIANT), None, None]
-        );
+        let by_size = [broken(3, 1), broken(4, 1), broken(12, 1)];
+        assert_eq!(by_size, [Some(VALID_SPEC_ACCEPTED_INVARIANT), None, None]);
         assert_eq!(broken(3, 2), None, "the condition is about an earlier spec");
     }
 
@@ -192,10 +188,9 @@ mod tests {
                 observation("3.6.17", "3.6.17", !is_approved),
             ];
             let mut oracle = SpecOracle::default();
-            steps
-                .iter()
-                .find_map(|it| oracle.find_spec_violation(it, &json!({}), false))
-                .map(|it| it.invariant)
+            let found =
+                steps.iter().find_map(|it| oracle.find_spec_violation(it, &json!({}), false));
+            found.map(|it| it.invariant)
         };
         assert_eq!([broken(false), broken(true)], [Some(UPGRADE_WINDOW_INVARIANT), None]);
     }

@@ -65,9 +65,8 @@ impl ScenarioRun<'_> {
     /// would look like an operator that does nothing.
     pub(super) fn adapter_warnings(&self) -> Vec<String> {
         let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
-        let readings = all
-            .filter(|(key, _)| *key != "read.memory")
-            .map(|(key, it)| (key, it.evaluation_summary()));
+        let required = all.filter(|(key, _)| *key != "read.memory");
+        let readings = required.map(|(key, it)| (key, it.evaluation_summary()));
         let warnings = readings.filter(|(_, it)| !it.has_said).filter_map(|(key, it)| {
             // 0 or `false` can be a valid reading, except for the `pods` selector.
             let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
@@ -86,12 +85,11 @@ impl ScenarioRun<'_> {
     pub(super) async fn adapter_notes(&self, ended: &StepResult) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
         let acts = self.user.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
+        use ForbiddenBehavior::*;
         let acts = acts.iter().filter_map(|act| match act {
-            ForbiddenBehavior::BlindDeletion(_) => {
-                Some("deletes objects without a UID precondition")
-            }
-            ForbiddenBehavior::WriteStorm(_) => Some("writes the same object in a hot loop"),
-            ForbiddenBehavior::HalfABackup(_) | ForbiddenBehavior::Stray(_) => None,
+            BlindDeletion(_) => Some("deletes objects without a UID precondition"),
+            WriteStorm(_) => Some("writes the same object in a hot loop"),
+            HalfABackup(_) | Stray(_) => None,
         });
         let restless =
             self.findings.is_not_idle.then_some("keeps making API calls while the cluster is idle");
@@ -116,10 +114,8 @@ impl ScenarioRun<'_> {
         let statuses = pods.iter().flat_map(|pod| {
             ["initContainerStatuses", "containerStatuses"].map(|it| pod["status"][it].as_array())
         });
-        let waiting = statuses
-            .flatten()
-            .flatten()
-            .filter_map(|it| it["state"]["waiting"]["message"].as_str());
+        let containers = statuses.flatten().flatten();
+        let waiting = containers.filter_map(|it| it["state"]["waiting"]["message"].as_str());
         let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
             let start = NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?;

@@ -7,7 +7,7 @@ use std::cell::Cell;
 use super::{RunFailure, ScenarioRun, StepResult, Verdict};
 use crate::{
     client::User,
-    scenario::{Expectation, Span},
+    scenario::{Cluster, Expectation, Span},
 };
 
 /// Time allowed for all members to report comparable hashes. A compaction reaches members at different times.
@@ -43,14 +43,13 @@ impl ScenarioRun<'_> {
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {
-                let missing =
-                    self.with_api_retries(async |user, _| user.check_backup_readable().await);
-                fail_on_mismatch(expectation, missing.await?)
+                let check = async |user: &User, _: &Cluster| user.check_backup_readable().await;
+                fail_on_mismatch(expectation, self.with_api_retries(check).await?)
             }
             Expectation::MomentReadable => {
-                let missing = self
-                    .with_api_retries(async |user, _| user.check_restore_target_keys_kept().await);
-                fail_on_mismatch(expectation, missing.await?)
+                let check =
+                    async |user: &User, _: &Cluster| user.check_restore_target_keys_kept().await;
+                fail_on_mismatch(expectation, self.with_api_retries(check).await?)
             }
             Expectation::SameData => self.check_members_consistent(expectation).await,
             // `dispatch_expectation` handles all other expectations.
@@ -72,8 +71,7 @@ impl ScenarioRun<'_> {
 
 /// Fails the run as a safety violation if `wrong` is `Some`. `wrong` says how the data differs from `expectation`.
 pub(super) fn fail_on_mismatch(expectation: &Expectation, wrong: Option<String>) -> StepResult {
-    wrong.map_or(Ok(()), |what| {
-        let reason = format!("`{expectation}` does not hold: {what}");
-        Err(RunFailure::new(Verdict::Safety, reason))
-    })
+    let Some(what) = wrong else { return Ok(()) };
+    let reason = format!("`{expectation}` does not hold: {what}");
+    Err(RunFailure::new(Verdict::Safety, reason))
 }

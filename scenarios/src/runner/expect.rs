@@ -9,7 +9,7 @@ use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_on
 use crate::{
     client::User,
     report::{Verdict, run::RunEvent},
-    scenario::{Condition, Expectation, Span},
+    scenario::{self, Expectation, Span},
 };
 
 /// Time the operator has to update the status and delete unneeded objects before it must be idle.
@@ -41,55 +41,55 @@ const CREATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl ScenarioRun<'_> {
     pub(super) async fn dispatch_expectation(&mut self, expectation: &Expectation) -> StepResult {
+        use Expectation::*;
         match expectation {
-            Expectation::Members { count, within } => {
+            Members { count, within } => {
                 let settled = |observed: &Observation| observed.check_converged(*count);
                 self.wait_for(expectation, within.duration(), settled).await
             }
-            Expectation::Stays { count, lasting } => {
+            Stays { count, lasting } => {
                 self.check_stays_stable(expectation, *count, *lasting).await
             }
-            Expectation::Beside { count, within } => {
-                self.wait_for_second_cluster(expectation, *count, *within).await
+            Beside { count, within } => {
+                let cluster = &self.scenario.cluster;
+                let lacks = async |user: &User| {
+                    let second = user.observe_second_cluster(cluster).await?;
+                    Ok(second.check_converged(*count).err())
+                };
+                self.poll_until_met(expectation, *within, lacks).await
             }
-            Expectation::NothingLeft { within } => {
-                self.wait_for_deletion(expectation, *within, false).await
-            }
-            Expectation::OnlyVolumesLeft { within } => {
-                self.wait_for_deletion(expectation, *within, true).await
-            }
-            Expectation::Condition { kind, holds, within } => {
+            NothingLeft { within } => self.wait_for_deletion(expectation, *within, false).await,
+            OnlyVolumesLeft { within } => self.wait_for_deletion(expectation, *within, true).await,
+            Condition { kind, holds, within } => {
                 let reported = |observed: &Observation| {
-                    if *kind == Condition::Ready {
+                    if *kind == scenario::Condition::Ready {
                         check_status_is_current(observed)?;
                     }
                     check_condition(observed, kind.type_name(), *holds)
                 };
                 self.wait_for(expectation, within.duration(), reported).await
             }
-            Expectation::Tenant { admitted, within } => {
+            Tenant { admitted, within } => {
                 let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
                 self.poll_until_met(expectation, *within, lacks).await
             }
-            Expectation::BackedUp { .. }
-            | Expectation::BackupNames { .. }
-            | Expectation::BackupReadable
-            | Expectation::SameData
-            | Expectation::Restored { .. }
-            | Expectation::MomentStored { .. }
-            | Expectation::MomentReadable => self.check_data_expectation(expectation).await,
-            Expectation::Drilled { within } => self.wait_for_drill(expectation, *within).await,
-            Expectation::StatusNames { text, within } => {
+            BackedUp { .. }
+            | BackupNames { .. }
+            | BackupReadable
+            | SameData
+            | Restored { .. }
+            | MomentStored { .. }
+            | MomentReadable => self.check_data_expectation(expectation).await,
+            Drilled { within } => self.wait_for_drill(expectation, *within).await,
+            StatusNames { text, within } => {
                 let named = |observed: &Observation| check_status_mentions(observed, text);
                 self.wait_for(expectation, within.duration(), named).await
             }
-            Expectation::Oracle { oracle, .. } => {
-                self.check_oracle_expectation(expectation, oracle).await
-            }
-            Expectation::NoStall { longest } => self.check_no_write_stall(expectation, *longest),
-            Expectation::WritesReadable => self.check_writes_readable(expectation).await,
-            Expectation::OwnUntouched => self.check_user_objects_untouched(expectation).await,
-            Expectation::NoViolation => self.check_no_violation(expectation).await,
+            Oracle { oracle, .. } => self.check_oracle_expectation(expectation, oracle).await,
+            NoStall { longest } => self.check_no_write_stall(expectation, *longest),
+            WritesReadable => self.check_writes_readable(expectation).await,
+            OwnUntouched => self.check_user_objects_untouched(expectation).await,
+            NoViolation => self.check_no_violation(expectation).await,
         }
     }
 
@@ -135,20 +135,6 @@ impl ScenarioRun<'_> {
             let Err(missing) = seen else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
-    }
-
-    async fn wait_for_second_cluster(
-        &mut self,
-        expectation: &Expectation,
-        count: u32,
-        within: Span,
-    ) -> StepResult {
-        let cluster = &self.scenario.cluster;
-        let lacks = async |user: &User| {
-            let second = user.observe_second_cluster(cluster).await?;
-            Ok(second.check_converged(count).err())
-        };
-        self.poll_until_met(expectation, within, lacks).await
     }
 
     /// Polls until `expectation` is met, or fails after `within`. `lacks` returns what is missing, or `None` once met.
@@ -232,9 +218,8 @@ impl ScenarioRun<'_> {
         loop {
             self.observe().await?;
             let Some(observed) = &self.last else { continue };
-            observed
-                .check_converged(count)
-                .map_err(|missing| no_longer_holds_failure(expectation, &missing))?;
+            let converged = observed.check_converged(count);
+            converged.map_err(|missing| no_longer_holds_failure(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
             if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";

@@ -84,14 +84,15 @@ impl ScenarioRun<'_> {
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
-            self.add_timeline_entry(
-                TimelineEntrySource::Fault,
-                format!("fault: `{fault}` continues on the new pod ({now})"),
-            );
+            self.add_fault_note(format!("fault: `{fault}` continues on the new pod ({now})"));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
         }
         Ok(())
+    }
+
+    fn add_fault_note(&mut self, what: String) {
+        self.add_timeline_entry(TimelineEntrySource::Fault, what);
     }
 
     async fn heal_expired_faults(&mut self) -> StepResult {
@@ -154,33 +155,25 @@ impl ScenarioRun<'_> {
         is_required: bool,
     ) -> StepResult {
         let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
-        self.add_timeline_entry(TimelineEntrySource::Fault, format!("fault: {fault}{suffix}"));
+        self.add_fault_note(format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
         self.faults.count_fault_injection(&fault);
         if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
             return Ok(());
         }
         self.excuse_fault_damage(&fault);
-        let cluster = &self.scenario.cluster;
+        let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
                 self.add_timeline_note(format!("skipped, not supported in this world: {what}"));
                 return Ok(());
             }
-            Err(failed @ Kubernetes { .. })
-                if !is_required && !self.user.world.patience().is_zero() =>
-            {
-                self.add_timeline_entry(
-                    TimelineEntrySource::Fault,
-                    format!("fault not injected: {failed}"),
-                );
+            Err(failed @ Kubernetes { .. }) if !is_required && !world.patience().is_zero() => {
+                self.add_fault_note(format!("fault not injected: {failed}"));
                 return Ok(());
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
-                self.add_timeline_entry(
-                    TimelineEntrySource::Fault,
-                    format!("fault: skipped, {failed}"),
-                );
+                self.add_fault_note(format!("fault: skipped, {failed}"));
                 self.record_fault_without_target(&fault);
                 return Ok(());
             }
@@ -258,7 +251,7 @@ impl ScenarioRun<'_> {
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target; existing pods: {there}");
-        self.add_timeline_entry(TimelineEntrySource::Fault, format!("fault: {reason}"));
+        self.add_fault_note(format!("fault: {reason}"));
         if is_required && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
@@ -276,10 +269,7 @@ impl ScenarioRun<'_> {
             }
             healed => {
                 healed?;
-                self.add_timeline_entry(
-                    TimelineEntrySource::Fault,
-                    format!("fault ended: {fault}"),
-                );
+                self.add_fault_note(format!("fault ended: {fault}"));
                 self.faults.record_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
                 self.emit_marker(MarkerKind::FaultEnds, fault.to_string(), pod);

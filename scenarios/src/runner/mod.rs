@@ -36,7 +36,7 @@ use crate::{
         run::{ClusterSnapshot, DiagramMarker, MarkerKind, RunRequest, SoakConfig},
     },
     scenario::{
-        Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
+        self, Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
         actions::{DataEffect, external::CREATE_USER_OBJECT},
         slot::SlotValue,
     },
@@ -147,8 +147,7 @@ pub async fn run_request(
 /// Returns the time limit for a whole run: twice the sum of the scenario's waits and timeouts, plus 30 minutes.
 fn run_timeout(scenario: &Scenario) -> Duration {
     const TIMEOUT_MARGIN: Duration = Duration::from_secs(30 * 60);
-    let instructions = scenario.instructions();
-    let spans = instructions.map(|instruction| match instruction {
+    let spans = scenario.instructions().map(|instruction| match instruction {
         Instruction::Do(Action::Wait(span)) => span.duration(),
         Instruction::Do(_) => Duration::ZERO,
         Instruction::Expect(expectation) => expectation.max_duration(),
@@ -231,7 +230,8 @@ impl ScenarioRun<'_> {
 
     async fn run_step(&mut self, index: usize, step: &Step) -> StepResult {
         (self.emit)(RunEvent::Began { index, title: step.title.clone() });
-        let (began, calls) = (self.user.elapsed(), self.user.world.calls());
+        let world = &*self.user.world;
+        let (began, calls) = (self.user.elapsed(), world.calls());
         self.step_began = began;
         let result = self.run_instructions(step).await;
         let report = StepReport {
@@ -239,11 +239,7 @@ impl ScenarioRun<'_> {
             began,
             took: self.user.elapsed() - began,
             wall: Duration::ZERO,
-            calls: self
-                .user
-                .world
-                .calls()
-                .map(|now| now.increase_since(&calls.unwrap_or_default())),
+            calls: world.calls().map(|now| now.increase_since(&calls.unwrap_or_default())),
             timeline: std::mem::take(&mut self.timeline),
             failed: result.as_ref().err().map(|stopped| stopped.reason.clone()),
         };
@@ -347,14 +343,8 @@ impl ScenarioRun<'_> {
 
     /// Starts the client workload, if the scenario has one. `history` is the sequence number of its history.
     fn start_traffic(&mut self, history: u32) {
-        self.traffic = self.scenario.traffic.map(|traffic| {
-            self.user.start_traffic(TrafficRates {
-                puts: traffic.puts,
-                reads: traffic.reads,
-                per: self.per,
-                keys: traffic.keys,
-                history,
-            })
+        self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
+            self.user.start_traffic(TrafficRates { puts, reads, per: self.per, keys, history })
         });
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.highest_revision;
@@ -395,11 +385,8 @@ impl ScenarioRun<'_> {
         }
         for violation in violations {
             self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
-            self.log_timeline_at(
-                observed.at,
-                TimelineEntrySource::Violation,
-                format!("VIOLATION {violation}"),
-            );
+            let what = format!("VIOLATION {violation}");
+            self.log_timeline_at(observed.at, TimelineEntrySource::Violation, what);
         }
         self.findings.ready.judge(&observed);
         let ready = observed.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
@@ -409,11 +396,8 @@ impl ScenarioRun<'_> {
         if self.status_at_violation.is_none() && !self.monitor.violations().is_empty() {
             self.status_at_violation = Some(self.status_summary().await);
         }
-        match self.monitor.violations().first() {
-            Some(first)
-                if self.ends_when_broken
-                    && self.user.elapsed() > first.at + POST_VIOLATION_PERIOD =>
-            {
+        match self.monitor.violations().first().filter(|_| self.ends_when_broken) {
+            Some(first) if self.user.elapsed() > first.at + POST_VIOLATION_PERIOD => {
                 Err(RunFailure::new(Verdict::Safety, first.to_string()))
             }
             _ => self.run_recommended_command().await,
@@ -436,11 +420,8 @@ impl ScenarioRun<'_> {
             (self.last.as_ref().and_then(last_passed_drill_time), last_passed_drill_time(observed));
         if now.is_some() && now != before {
             self.drills += 1;
-            self.log_timeline_at(
-                observed.at,
-                TimelineEntrySource::Status,
-                "status: a drill (restore test) has passed".to_owned(),
-            );
+            let what = "status: a drill (restore test) has passed".to_owned();
+            self.log_timeline_at(observed.at, TimelineEntrySource::Status, what);
         }
     }
 
@@ -499,12 +480,8 @@ impl ScenarioRun<'_> {
         let violations = self.violations();
         let seen_before = self.monitor.violations();
         for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
-            (self.emit)(RunEvent::Marked(DiagramMarker {
-                at: violation.at,
-                about: MarkerKind::Violation,
-                what: violation.to_string(),
-                whom: None,
-            }));
+            let (at, about, what) = (violation.at, MarkerKind::Violation, violation.to_string());
+            (self.emit)(RunEvent::Marked(DiagramMarker { at, about, what, whom: None }));
         }
         self.situations.extend(self.user.coverage_target_hit_counts());
         let has_failed = !violations.is_empty() || ended.is_err();

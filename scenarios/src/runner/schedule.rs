@@ -33,9 +33,7 @@ impl DueCondition {
     fn is_met(self, now: Duration, observed: Option<&Observation>) -> bool {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
-            Self::When(situation) => {
-                observed.is_some_and(|observed| situation.is_present_in(observed))
-            }
+            Self::When(situation) => observed.is_some_and(|it| situation.is_present_in(it)),
             Self::Postponed => true,
         }
     }
@@ -55,12 +53,11 @@ pub struct InjectedFault {
 impl FaultSchedule {
     /// Schedules a fault. Delays in its trigger are relative to `now`.
     pub fn schedule(&mut self, scheduled: ScheduledFault, now: Duration) {
+        use FaultTrigger::*;
         let due = match scheduled.trigger {
-            FaultTrigger::Now => DueCondition::At(now),
-            FaultTrigger::In(span) | FaultTrigger::Every(span, _) => {
-                DueCondition::At(now + span.duration())
-            }
-            FaultTrigger::When(situation) => DueCondition::When(situation),
+            Now => DueCondition::At(now),
+            In(span) | Every(span, _) => DueCondition::At(now + span.duration()),
+            When(situation) => DueCondition::When(situation),
         };
         self.announced.push((due, scheduled));
     }
@@ -250,12 +247,8 @@ mod tests {
     }
 
     fn victim(uid: &str) -> Option<FaultVictim> {
-        Some(FaultVictim {
-            pod: "demo-0".to_owned(),
-            uid: uid.to_owned(),
-            node: "node-1".to_owned(),
-            peer: None,
-        })
+        let (pod, node) = ("demo-0".to_owned(), "node-1".to_owned());
+        Some(FaultVictim { pod, uid: uid.to_owned(), node, peer: None })
     }
 
     #[test]

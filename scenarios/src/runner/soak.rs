@@ -57,10 +57,8 @@ impl ScenarioRun<'_> {
 
     fn desired_cluster(&self) -> Cluster {
         let cluster = self.scenario.cluster.clone();
-        let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
-        else {
-            return cluster;
-        };
+        let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
+        let Some(resource) = resource else { return cluster };
         let version = parse_version(&resource.version).unwrap_or(cluster.version);
         Cluster { size: resource.wanted, version, ..cluster }
     }

@@ -17,12 +17,10 @@ pub(super) fn format_unhealthy_conditions(conditions: &[Condition]) -> Vec<Strin
 
 /// Formats the unhealthy conditions whose status or reason changed since `before`.
 pub(super) fn changed_conditions(before: &[Condition], now: &[Condition]) -> Vec<String> {
-    let is_known = |condition: &&Condition| {
-        before.iter().any(|it| {
-            it.kind == condition.kind
-                && it.reason == condition.reason
-                && it.holds == condition.holds
-        })
+    let is_known = |new: &&Condition| {
+        before
+            .iter()
+            .any(|it| it.kind == new.kind && it.reason == new.reason && it.holds == new.holds)
     };
     format_conditions(now.iter().filter(|it| !it.is_healthy() && !is_known(it)))
 }
@@ -68,7 +66,6 @@ impl ScenarioRun<'_> {
             |(_, message): &&(String, String)| !summary.iter().any(|it| it.contains(message));
         let new: Vec<_> = warnings.iter().rev().filter(is_new).take(MAX_REPORTED_EVENTS).collect();
         let new = new.into_iter().rev().map(|(about, why)| format!("warning: {about}: {why}"));
-        let new: Vec<String> = new.collect();
         summary.extend(new);
         summary.extend(self.operator_log_excerpt());
         summary.extend(self.adapter_warnings());
@@ -110,10 +107,8 @@ mod tests {
             [condition("Ready", false, "Resizing"), condition("Degraded", true, "NoSpace")];
         let now =
             [condition("Ready", false, "InvalidSpec"), condition("Degraded", true, "NoSpace")];
-        assert_eq!(
-            changed_conditions(&before, &now),
-            ["Ready=False: InvalidSpec: because of InvalidSpec"]
-        );
+        let changed = changed_conditions(&before, &now);
+        assert_eq!(changed, ["Ready=False: InvalidSpec: because of InvalidSpec"]);
         assert!(changed_conditions(&now, &now).is_empty());
     }
 }

@@ -12,6 +12,7 @@ use super::status_summary;
 use crate::report::TimelineEntrySource::{self, Operator, Other, Status};
 
 type TimelineMessage = (TimelineEntrySource, String);
+type Messages = Vec<TimelineMessage>;
 
 pub(super) fn describe_observation_changes(
     before: Option<&Observation>,
@@ -31,7 +32,7 @@ pub(super) fn describe_observation_changes(
 fn describe_resource_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    lines: &mut Vec<TimelineMessage>,
+    lines: &mut Messages,
 ) {
     match (before, now) {
         (Some(_), None) => lines.push((Other, "the EtcdCluster is gone".to_owned())),
@@ -54,11 +55,7 @@ fn describe_resource_changes(
     }
 }
 
-fn describe_pod_changes(
-    before: &[ObservedPod],
-    now: &[ObservedPod],
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Messages) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
         lines.push((Other, format!("pod {} is gone", pod.name)));
     }
@@ -80,25 +77,16 @@ fn describe_pod_changes(
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(
-    before: &Observation,
-    now: &Observation,
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Messages) {
     for call in &now.destructive_calls {
         let CallEffect::RemovesMember(id) = call.act else { continue };
-        let name = members_by_id(before)
-            .get(&id)
-            .map(|member| format!(" ({})", display_name(member, before)));
+        let members = members_by_id(before);
+        let name = members.get(&id).map(|member| format!(" ({})", display_name(member, before)));
         lines.push((Operator, format!("operator: {}{}", call.call, name.unwrap_or_default())));
     }
 }
 
-fn describe_membership_changes(
-    before: &Observation,
-    now: &Observation,
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Messages) {
     let applied =
         |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
@@ -143,11 +131,7 @@ fn display_name(member: &ListedMember, observed: &Observation) -> String {
     }
 }
 
-fn describe_leader_change(
-    before: &Observation,
-    now: &Observation,
-    lines: &mut Vec<TimelineMessage>,
-) {
+fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Messages) {
     let of = |observed: &Observation| {
         let newest = observed.member_statuses().max_by_key(|member| member.applied)?;
         Some(newest.leader)
@@ -207,10 +191,8 @@ mod tests {
         let voter = observation(&[(1, "demo-0", false), (16, "demo-1", false)], 2);
         assert_eq!(messages(&one, &added), ["etcd: member 10 is added as learner"]);
         assert_eq!(messages(&added, &started), ["etcd: member demo-1 has started"]);
-        assert_eq!(
-            messages(&started, &voter),
-            ["etcd: member demo-1 is promoted to voter", "status: Running, 2 ready"]
-        );
+        let promoted = ["etcd: member demo-1 is promoted to voter", "status: Running, 2 ready"];
+        assert_eq!(messages(&started, &voter), promoted);
         assert_eq!(messages(&voter, &one)[0], "etcd: member demo-1 is removed");
     }
 

@@ -98,15 +98,12 @@ impl RecoveryRequest {
     }
 
     fn has_taken_effect(&self, now: &DataLineage) -> bool {
+        use RecoveryRequestKind::*;
         let before = &self.made_in;
         let is_replaced = now.uid != before.uid || now.cluster_id != before.cluster_id;
         match self.kind {
-            RecoveryRequestKind::QuorumRecovery => {
-                is_replaced || now.recoveries > before.recoveries
-            }
-            RecoveryRequestKind::Restore
-            | RecoveryRequestKind::NewCluster
-            | RecoveryRequestKind::ReuseVolumes => is_replaced,
+            QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
+            Restore | NewCluster | ReuseVolumes => is_replaced,
         }
     }
 
@@ -206,14 +203,12 @@ impl RecoveryRequests {
         let below_floor = accepted.next_back().and_then(|it| Some((it, it.floor?)));
         let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
         let (invariant, evidence) = match (below_floor, rejected) {
-            (Some((request, MinSurvivingRevision { revision, because })), _) => (
-                KEEPS_SAVED_WRITES_INVARIANT,
-                format!(
-                    "{because} {revision}, but after {} `{}`, {lost}",
-                    request.kind.name(),
-                    request.value
-                ),
-            ),
+            (Some((request, MinSurvivingRevision { revision, because })), _) => {
+                let RecoveryRequest { kind, value, .. } = request;
+                let evidence =
+                    format!("{because} {revision}, but after {} `{}`, {lost}", kind.name(), value);
+                (KEEPS_SAVED_WRITES_INVARIANT, evidence)
+            }
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(

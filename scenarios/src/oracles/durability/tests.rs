@@ -60,14 +60,11 @@ fn a_restore_that_stays_rejected_or_withdrawn_allows_no_loss() {
     assert_eq!(after(|it| it), None);
     let rejected = after(|it| RecoveryObservation { rejects_restore: true, ..it });
     assert_eq!(rejected, Some(REJECTION_IS_FINAL_INVARIANT));
-    assert_eq!(
-        after(|it| RecoveryObservation { restore: None, ..it }),
-        Some(REJECTION_IS_FINAL_INVARIANT)
-    );
-    assert_eq!(
-        after(|it| RecoveryObservation { rejects_restore: true, is_undisturbed: false, ..it }),
-        None
-    );
+    let withdrawn = after(|it| RecoveryObservation { restore: None, ..it });
+    assert_eq!(withdrawn, Some(REJECTION_IS_FINAL_INVARIANT));
+    let disturbed =
+        after(|it| RecoveryObservation { rejects_restore: true, is_undisturbed: false, ..it });
+    assert_eq!(disturbed, None);
 }
 
 #[test]

@@ -168,10 +168,8 @@ impl ScenarioRun<'_> {
             let why = "the status asks for manual steps on external members";
             return Some(DeadEnd(why.to_owned()));
         }
-        if !oracles.is_damaged
-            || self.has_completed_backup()
-            || !NO_QUORUM_REASONS.contains(&reason)
-        {
+        let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
+        if !oracles.is_damaged || self.has_completed_backup() || !has_lost_quorum {
             return None;
         }
         self.why_unrecoverable(observed, resource).map(DeadEnd)
@@ -247,20 +245,15 @@ impl ScenarioRun<'_> {
         .await?;
         self.poll_until_done(expectation, async |run| {
             let mut backups = run.observed_cluster()?.0.backups.iter();
-            Ok(match backups.any(|it| it.name == name && it.content.is_some()) {
-                true => Done,
-                false => {
-                    Waiting("the cluster is healthy, but its backup does not complete".to_owned())
-                }
-            })
+            if backups.any(|it| it.name == name && it.content.is_some()) {
+                return Ok(Done);
+            }
+            Ok(Waiting("the cluster is healthy, but its backup does not complete".to_owned()))
         })
         .await
     }
 
-    async fn read_cluster_object_settings(
-        &mut self,
-        cluster: &Value,
-    ) -> Result<FlattenedObjects, RunFailure> {
+    async fn read_settings(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
         self.with_api_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
@@ -270,17 +263,15 @@ impl ScenarioRun<'_> {
         patch: &YamlFlowMapping,
     ) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.read_cluster_object_settings(&cluster).await?;
-        self.add_timeline_entry(
-            TimelineEntrySource::User,
-            format!("user: patch the spec with {patch}"),
-        );
+        let before = self.read_settings(&cluster).await?;
+        let what = format!("user: patch the spec with {patch}");
+        self.add_timeline_entry(TimelineEntrySource::User, what);
         self.record_resize();
         self.with_api_retries(async |user, cluster| user.patch_spec(&cluster.name, patch).await)
             .await?;
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.read_cluster_object_settings(&cluster).await? != before {
+            Ok(match is_rejected || run.read_settings(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
                     "the operator neither applied nor rejected the change to {}",
@@ -311,10 +302,8 @@ impl ScenarioRun<'_> {
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
                 return Ok(Waiting("a new cluster with the same spec does not start".to_owned()));
             };
-            let (edited, new) = (
-                run.read_cluster_object_settings(&edited).await?,
-                run.read_cluster_object_settings(&new).await?,
-            );
+            let edited = run.read_settings(&edited).await?;
+            let new = run.read_settings(&new).await?;
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
                 Waiting(format!("{path} is {edited} after the edits, but {new} in a new cluster"))
             }))

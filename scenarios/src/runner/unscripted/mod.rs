@@ -18,8 +18,7 @@ use crate::{
     client::{Cluster, User},
     inputs::placeholder,
     oracles::{advice, advice::RecommendedCommand, durability::RecoveryRequestKind},
-    report::TimelineEntrySource,
-    report::run::MarkerKind,
+    report::{TimelineEntrySource, run::MarkerKind},
     scenario::{
         UserAction,
         actions::{
@@ -36,16 +35,10 @@ impl ScenarioRun<'_> {
         self.user.require_simulated_kubernetes("run an unscripted scenario")?;
         if action.is_kind(&ANNOTATE) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
-            let typed = RecommendedCommand::Annotate {
-                key: action.annotation_key().to_owned(),
-                value: value.clone(),
-            };
-            self.annotate_and_track_request(
-                action.annotation_key(),
-                &value,
-                self.is_recommended_by_status(&typed),
-            )
-            .await?;
+            let key = action.annotation_key();
+            let typed = RecommendedCommand::Annotate { key: key.to_owned(), value: value.clone() };
+            let is_advised = self.is_recommended_by_status(&typed);
+            self.annotate_and_track_request(key, &value, is_advised).await?;
             return self.observe().await;
         }
         match action.row.data {
@@ -82,10 +75,9 @@ impl ScenarioRun<'_> {
         line: &impl ToString,
         act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldOperationError>,
     ) -> Result<bool, RunFailure> {
+        use WorldOperationError::{Etcd, Kubernetes};
         let done = self.with_api_retries(async |user, cluster| match act(user, cluster).await {
-            Err(
-                error @ (WorldOperationError::Kubernetes { .. } | WorldOperationError::Etcd(_)),
-            ) => Ok(Some(error)),
+            Err(error @ (Kubernetes { .. } | Etcd(_))) => Ok(Some(error)),
             other => other.map(|()| None),
         });
         let error = done.await?;
@@ -102,11 +94,8 @@ impl ScenarioRun<'_> {
         let object = self
             .with_api_retries(async |user, cluster| user.read_cluster_json(&cluster.name).await);
         self.oracles.object = object.await?.unwrap_or_default();
-        let violations = self.oracles.check_observation(
-            observed,
-            !self.faults.has_no_active_faults(),
-            self.user.now(),
-        );
+        let has_fault = !self.faults.has_no_active_faults();
+        let violations = self.oracles.check_observation(observed, has_fault, self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
         self.went_back += u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.has_recent_acknowledged_write(observed.at);
@@ -122,10 +111,8 @@ impl ScenarioRun<'_> {
 
     /// Acts as a user who follows the status: runs the command that a condition recommends, after the configured delay.
     pub(super) async fn run_recommended_command(&mut self) -> StepResult {
-        let Some(resource) = self.last.as_ref().and_then(|observed| observed.resource.as_ref())
-        else {
-            return Ok(());
-        };
+        let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
+        let Some(resource) = resource else { return Ok(()) };
         let Some(due) = self.user.take_due_advice(resource) else { return Ok(()) };
         let is_current = self.is_recommended_by_status(&due);
         match &due {
@@ -135,20 +122,18 @@ impl ScenarioRun<'_> {
                 }
                 let value = self.expand_placeholders(value).await?;
                 let command = self.log_followed_advice(format!("annotate {key}={value}"));
-                self.try_action_or_record_skip(&command, async |user, _| {
-                    user.prepare_external_members(key).await
-                })
-                .await?;
+                let prepare =
+                    async |user: &User, _: &Cluster| user.prepare_external_members(key).await;
+                self.try_action_or_record_skip(&command, prepare).await?;
                 self.annotate_and_track_request(key, &value, is_current).await
             }
             RecommendedCommand::Delete(objects) => {
                 self.record_data_destroyed();
                 for (kind, name) in objects {
                     let command = self.log_followed_advice(format!("delete {kind} {name}"));
-                    self.try_action_or_record_skip(&command, async |user, _| {
-                        user.delete_object(kind, name).await
-                    })
-                    .await?;
+                    let delete =
+                        async |user: &User, _: &Cluster| user.delete_object(kind, name).await;
+                    self.try_action_or_record_skip(&command, delete).await?;
                 }
                 Ok(())
             }

@@ -101,9 +101,8 @@ impl ScenarioRun<'_> {
     /// Returns the revision that a recovery must reach: the highest in the backup store or on a responding voter.
     fn min_revision_after_recovery(&self) -> Option<MinSurvivingRevision> {
         let because = "the backup store had every write up to revision";
-        let stored = self
-            .stored_revisions()
-            .map(|it| MinSurvivingRevision { revision: it.restorable, because });
+        let stored = self.stored_revisions();
+        let stored = stored.map(|it| MinSurvivingRevision { revision: it.restorable, because });
         stored.max(self.max_voter_revision())
     }
 
@@ -152,9 +151,8 @@ impl ScenarioRun<'_> {
     fn min_revision_on_reused_volumes(&self, uid: &str) -> Option<MinSurvivingRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
-        (uid == oracles.lineage.uid && !oracles.is_damaged).then_some(MinSurvivingRevision {
-            revision: last.revision,
-            because: "the volumes had revision",
-        })
+        let is_intact = uid == oracles.lineage.uid && !oracles.is_damaged;
+        let because = "the volumes had revision";
+        is_intact.then_some(MinSurvivingRevision { revision: last.revision, because })
     }
 }

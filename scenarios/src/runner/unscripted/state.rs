@@ -73,9 +73,8 @@ impl OracleState {
         let value = self.object["metadata"]["annotations"][RESTORE_ANNOTATION].as_str();
         let target =
             value.and_then(|it| it.split('/').nth(1)?.strip_prefix('@')).unwrap_or_default();
-        let is_future = target
-            .parse()
-            .is_ok_and(|to: i64| observed.member_statuses().all(|it| it.revision < to))
+        let is_ahead = |to: i64| observed.member_statuses().all(|it| it.revision < to);
+        let is_future = target.parse().is_ok_and(is_ahead)
             || target.parse().is_ok_and(|to: Timestamp| to > now);
         let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE_PERIOD };
         observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)

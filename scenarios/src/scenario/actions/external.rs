@@ -27,10 +27,8 @@ pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
         pods need a memory limit; a LimitRange makes volumes need 5 GiB",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
-            require_or_error(
-                !state.own.contains(&own),
-                &format!("a {own} already exists at this point"),
-            )?;
+            let why = format!("a {own} already exists at this point");
+            require_or_error(!state.own.contains(&own), &why)?;
             state.own.push(own);
         }
         Ok(())
@@ -123,10 +121,8 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create a second cluster of size <size>",
     meaning: "the user creates a second EtcdCluster, which no fault targets",
     tell: |state, it| {
-        require_or_error(
-            state.beside.is_none(),
-            "the second cluster exists already at this point",
-        )?;
+        let why = "the second cluster exists already at this point";
+        require_or_error(state.beside.is_none(), why)?;
         state.beside = Some(it.number());
         Ok(())
     },

@@ -132,10 +132,8 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
     words: "follow all advice after <duration>",
     meaning: "from now on the user runs each command that a condition recommends, after this delay",
     act: |user, _, it| {
-        let policy = AdviceFollowingPolicy {
-            delay: it.duration_arg().duration(),
-            approves_maintenance: true,
-        };
+        let delay = it.duration_arg().duration();
+        let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
         Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
     ..ADVICE_ACTION_DEFAULTS
@@ -145,10 +143,8 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
     meaning: "like `follow all advice`, but the user does not approve maintenance",
     act: |user, _, it| {
-        let policy = AdviceFollowingPolicy {
-            delay: it.duration_arg().duration(),
-            approves_maintenance: false,
-        };
+        let delay = it.duration_arg().duration();
+        let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
         Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
     },
     ..ADVICE_ACTION_DEFAULTS
