@@ -23,11 +23,8 @@ pub fn check_idle_requests(
         // Leader election has to renew its Lease continuously.
         !matches!(verb, "GET" | "WATCH") && resource != "leases"
     };
-    let written: Vec<String> = kubernetes
-        .iter()
-        .filter(|(call, _)| writes(call))
-        .map(|(call, count)| format!("{count} × {call}"))
-        .collect();
+    let written = kubernetes.iter().filter(|(call, _)| writes(call));
+    let written: Vec<String> = written.map(|(call, count)| format!("{count} × {call}")).collect();
     if !written.is_empty() {
         return Err(format!("the operator should be idle, but sent {}", written.join(", ")));
     }
@@ -57,10 +54,8 @@ mod tests {
         let at_rest = call_counts(&[("WATCH pods", 3), ("PUT leases", 30), ("GET pods", 6)]);
         assert_eq!(check_idle_requests(&at_rest, minute), Ok(()));
         let writes = call_counts(&[("PATCH etcdclusters/status", 2)]);
-        assert_eq!(
-            check_idle_requests(&writes, minute),
-            Err("the operator should be idle, but sent 2 × PATCH etcdclusters/status".to_owned())
-        );
+        let error = "the operator should be idle, but sent 2 × PATCH etcdclusters/status";
+        assert_eq!(check_idle_requests(&writes, minute), Err(error.to_owned()));
     }
 
     #[test]

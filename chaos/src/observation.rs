@@ -248,9 +248,7 @@ impl Observation {
     /// Returns the applied index and member list of the most up-to-date member that reported a list.
     #[must_use]
     pub fn newest_member_list(&self) -> Option<(u64, &MemberList)> {
-        let lists = self
-            .member_statuses()
-            .filter_map(|member| Some((member.applied, member.list.as_ref()?)));
+        let lists = self.member_statuses().filter_map(|it| Some((it.applied, it.list.as_ref()?)));
         lists.max_by_key(|(applied, _)| *applied)
     }
 }
@@ -307,9 +305,7 @@ pub(crate) mod example {
     ) -> Observation {
         let pods = running.iter().map(|id| {
             let mut pod = pod(id - 1, list);
-            if let Some(member) = &mut pod.member {
-                member.applied = applied;
-            }
+            pod.member.as_mut().unwrap().applied = applied;
             pod
         });
         let resource = ObservedCluster {

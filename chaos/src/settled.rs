@@ -131,14 +131,11 @@ mod tests {
         assert!(error_after(|it| member(it).leader = 2).contains("do not agree on a leader"));
         assert!(error_after(|it| member(it).cluster = 8).contains("2 different clusters"));
         assert!(error_after(|it| member(it).learner = true).contains("is a learner"));
-        assert!(
-            error_after(|it| member_list(it).linearizable = false)
-                .contains("no linearizable member list")
-        );
+        let stale = error_after(|it| member_list(it).linearizable = false);
+        assert!(stale.contains("no linearizable member list"));
         assert!(error_after(|it| member_list(it).members.truncate(2)).contains("differs from"));
-        assert!(
-            error_after(|it| member(it).version = "3.5.20".to_owned()).contains("version 3.5.20")
-        );
+        let outdated = error_after(|it| member(it).version = "3.5.20".to_owned());
+        assert!(outdated.contains("version 3.5.20"));
         assert!(error_after(|it| cluster(it).ready = 2).contains("the status says 2 ready"));
         assert!(error_after(|it| cluster(it).generation = 2).contains("earlier spec"));
     }

@@ -44,12 +44,9 @@ impl Span {
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (unit, millis) in UNITS {
-            if self.millis.is_multiple_of(millis) {
-                return write!(f, "{}{unit}", self.millis / millis);
-            }
-        }
-        Ok(())
+        let largest = UNITS.into_iter().find(|(_, millis)| self.millis.is_multiple_of(*millis));
+        let Some((unit, millis)) = largest else { return Ok(()) };
+        write!(f, "{}{unit}", self.millis / millis)
     }
 }
 

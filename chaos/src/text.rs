@@ -17,9 +17,6 @@ pub enum ReadTextError {
 }
 
 /// Reads and decodes a text file.
-///
-/// # Errors
-/// See [`ReadTextError`].
 pub fn read_file(path: &Path) -> Result<String, ReadTextError> {
     decode_text(&fs::read(path)?)
 }
@@ -105,11 +102,7 @@ pub fn normalize_shell_line(line: &str) -> String {
             (None, None) if matches!(c, '\u{2013}' | '\u{2014}') => {
                 let begins = plain.chars().next_back().is_none_or(char::is_whitespace);
                 let is_option = begins && chars.peek().is_some_and(char::is_ascii_alphabetic);
-                if is_option {
-                    plain.push_str("--");
-                } else {
-                    plain.push(c);
-                }
+                if is_option { plain.push_str("--") } else { plain.push(c) }
             }
             (None, None) => plain.push(c),
         }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Adapter, ClusterChange, template::placeholder_names};
+use super::{Adapter, ClusterChange, ClusterFieldExpressions, template::placeholder_names};
 use crate::text::{self, ReadTextError};
 
 const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
@@ -73,10 +73,8 @@ impl Adapter {
                 return Err(format!("{key} does not reference `{subject}`: write {subject}.FIELD"));
             }
         }
-        for (change, read) in [
-            (ClusterChange::Memory, &adapter.read.memory),
-            (ClusterChange::Volume, &adapter.read.volume),
-        ] {
+        let ClusterFieldExpressions { memory, volume, .. } = &adapter.read;
+        for (change, read) in [(ClusterChange::Memory, memory), (ClusterChange::Volume, volume)] {
             if adapter.change.contains_key(&change) && read.is_none() {
                 let name = change.name();
                 return Err(format!("change.{name} cannot be checked without read.{name}"));
@@ -118,13 +116,10 @@ mod tests {
     #[test]
     fn errors_name_the_mistake() {
         let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
+        let unknown = "create uses the unknown placeholder ${replicas}";
         for (right, wrong, named) in [
             ("pods:", "pod:", "unknown field `pod`"),
-            (
-                "size: ${size}",
-                "size: ${replicas}",
-                "create uses the unknown placeholder ${replicas}",
-            ),
+            ("size: ${size}", "size: ${replicas}", unknown),
             ("size: ${size}", "size: 3", "must contain the placeholder ${size}"),
             ("object.spec.size", "self.spec.size", "read.wanted does not reference `object`"),
             ("object.spec.size", "object.spec.size +", "invalid CEL"),

@@ -25,13 +25,10 @@ pub(super) fn placeholder_names(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn substitute_placeholders(template: &mut Value, values: &[(&str, Value)]) {
+    let substitute = |child: &mut Value| substitute_placeholders(child, values);
     match template {
-        Value::Array(items) => {
-            items.iter_mut().for_each(|item| substitute_placeholders(item, values))
-        }
-        Value::Object(fields) => {
-            fields.values_mut().for_each(|field| substitute_placeholders(field, values))
-        }
+        Value::Array(items) => items.iter_mut().for_each(substitute),
+        Value::Object(fields) => fields.values_mut().for_each(substitute),
         Value::String(text) => *template = fill_string(text, values),
         _ => {}
     }

@@ -68,11 +68,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "fill the disk of <member> for <duration>",
         cause: "a database that is never compacted, or logs on the same disk",
         begin: |it| {
-            ready_future(alter_disks_during_fault(
-                it,
-                |it| it.set_full(true),
-                |it| it.set_full(false),
-            ))
+            let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
+            ready_future(alter_disks_during_fault(it, fill, free))
         },
         ..DEFAULT_DEFINITION
     },

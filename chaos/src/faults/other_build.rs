@@ -105,13 +105,8 @@ mod tests {
     }
 
     fn api_call(name: &str) -> OutgoingCall {
-        OutgoingCall {
-            to: CallDestination::Kubernetes,
-            name: name.to_owned(),
-            path: "/".to_owned(),
-            writes: true,
-            watches: false,
-        }
+        let (name, path) = (name.to_owned(), "/".to_owned());
+        OutgoingCall { to: CallDestination::Kubernetes, name, path, writes: true, watches: false }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Pods are deleted with a UID precondition, and a pod that is already gone is not an error.
 
+use futures::TryFutureExt as _;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api, Client, Error,
@@ -36,12 +37,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         cause: "a user resets a member, or a local disk is replaced",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
-        begin: |it| {
-            Box::pin(async move {
-                delete_claims(it).await?;
-                delete_pod(it).await
-            })
-        },
+        begin: |it| Box::pin(delete_claims(it).and_then(move |_| delete_pod(it))),
         ..DEFAULT_DEFINITION
     },
     // The PVC stays in Terminating while the pod uses it.

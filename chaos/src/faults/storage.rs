@@ -53,9 +53,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 /// majority of the voters, not counting the victim, must still have every committed entry.
 fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
-    let Some(voters) = observed.newest_member_list().map(|(_, list)| list.voter_ids()) else {
-        return false;
-    };
+    let Some((_, list)) = observed.newest_member_list() else { return false };
+    let voters = list.voter_ids();
     let mut copies = Vec::new();
     for member in FaultTarget::All.ranked_victims(observed, 0) {
         for disk in pods.disks_of_pod(&member) {

@@ -43,9 +43,6 @@ pub enum HistoryImportError {
 }
 
 /// Writes a header line and the history's operations as JSON lines.
-///
-/// # Errors
-/// If writing to `to` fails.
 pub fn write_history(
     to: &mut impl Write,
     header: &HistoryHeader,
@@ -85,10 +82,8 @@ pub fn read_histories(
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{Request, Response, example::*},
-        *,
-    };
+    use super::*;
+    use crate::history::{Request, Response, example::*};
 
     const EXAMPLE_EXPORT: &str = r#"{"format":1,"scenario":"walk","seed":7,"history":0}
 {"key":"a","call_ns":0,"return_ns":1000000,"op":"put","value":"x","outcome":"unknown"}
@@ -120,10 +115,8 @@ mod tests {
     #[test]
     fn input_in_another_format_is_rejected() {
         let error = |text: &str| read_histories(text.as_bytes()).unwrap_err();
-        assert!(matches!(
-            error(&EXAMPLE_EXPORT.replace(":1,", ":2,")),
-            HistoryImportError::Format(2)
-        ));
+        let newer_format = EXAMPLE_EXPORT.replace(":1,", ":2,");
+        assert!(matches!(error(&newer_format), HistoryImportError::Format(2)));
         let unknown_request = EXAMPLE_EXPORT.replace("revoke", "x");
         assert!(matches!(error(&unknown_request), HistoryImportError::Malformed(4, _)));
         let (_, without_header) = EXAMPLE_EXPORT.split_once('\n').unwrap();

@@ -44,10 +44,8 @@ mod tests {
 
     #[test]
     fn a_key_that_vanished_is_a_violation() {
-        let lost = history_from_puts_and_reads(
-            vec![recorded_put("a", "x", (0, 5), Some(4))],
-            vec![recorded_read("a", (6, 10), 9, None)],
-        );
+        let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
+        let lost = history_from_puts_and_reads(puts, vec![recorded_read("a", (6, 10), 9, None)]);
         assert!(check(&lost)[0].evidence.contains("returned nothing"), "{:?}", check(&lost));
     }
 
@@ -55,17 +53,15 @@ mod tests {
     fn an_older_value_is_a_violation() {
         let puts =
             vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (5, 6), Some(6))];
-        let lost =
-            history_from_puts_and_reads(puts, vec![recorded_read("a", (7, 10), 9, Some(("x", 4)))]);
-        assert_eq!(check(&lost).len(), 1);
+        let reads = vec![recorded_read("a", (7, 10), 9, Some(("x", 4)))];
+        assert_eq!(check(&history_from_puts_and_reads(puts, reads)).len(), 1);
     }
 
     #[test]
     fn a_read_of_an_earlier_revision_need_not_see_a_later_write() {
         let puts =
             vec![recorded_put("a", "x", (0, 5), Some(4)), recorded_put("a", "y", (5, 11), Some(6))];
-        let fine =
-            history_from_puts_and_reads(puts, vec![recorded_read("a", (7, 10), 5, Some(("x", 4)))]);
-        assert_eq!(check(&fine), []);
+        let reads = vec![recorded_read("a", (7, 10), 5, Some(("x", 4)))];
+        assert_eq!(check(&history_from_puts_and_reads(puts, reads)), []);
     }
 }

@@ -255,10 +255,8 @@ mod tests {
 
     #[test]
     fn the_longest_stall_counts_up_to_the_end_of_traffic() {
-        let puts = vec![
-            recorded_put("a", "1", (0, 10), Some(2)),
-            recorded_put("a", "2", (20, 60), Some(3)),
-        ];
+        let first = recorded_put("a", "1", (0, 10), Some(2));
+        let puts = vec![first, recorded_put("a", "2", (20, 60), Some(3))];
         let history = history_from_puts_and_reads(puts, vec![]);
         assert_eq!(history.summary(Duration::from_millis(80)).longest_stall_ms, 50);
         assert_eq!(history.summary(Duration::from_millis(500)).longest_stall_ms, 440);
@@ -267,10 +265,7 @@ mod tests {
     #[test]
     fn without_an_acknowledged_write_the_whole_traffic_is_a_stall() {
         let puts = vec![recorded_put("a", "1", (100, 110), None)];
-        let history = History {
-            began: Duration::from_millis(100),
-            ..history_from_puts_and_reads(puts, vec![])
-        };
+        let history = History { puts, began: Duration::from_millis(100), ..History::default() };
         assert_eq!(history.summary(Duration::from_millis(900)).longest_stall_ms, 800);
     }
 

@@ -99,18 +99,15 @@ impl Operation {
     }
 
     pub(super) fn describe(&self) -> String {
+        use Request::*;
         let key = &self.key;
         match &self.request {
-            Request::Get => format!("a read of {key}"),
-            Request::Put { value } | Request::Swap { value, .. } => {
-                format!("the write of `{value}` to {key}")
-            }
-            Request::CompareAndSwap { value, .. } => {
-                format!("the compare-and-swap of {key} to `{value}`")
-            }
-            Request::Delete => format!("a delete of {key}"),
-            Request::Grant { lease } => format!("the grant of lease {lease:x}"),
-            Request::Revoke { lease } => format!("a revoke of lease {lease:x}"),
+            Get => format!("a read of {key}"),
+            Put { value } | Swap { value, .. } => format!("the write of `{value}` to {key}"),
+            CompareAndSwap { value, .. } => format!("the compare-and-swap of {key} to `{value}`"),
+            Delete => format!("a delete of {key}"),
+            Grant { lease } => format!("the grant of lease {lease:x}"),
+            Revoke { lease } => format!("a revoke of lease {lease:x}"),
         }
     }
 }
@@ -118,26 +115,17 @@ impl Operation {
 impl From<&RecordedPut> for Operation {
     fn from(put: &RecordedPut) -> Self {
         let acknowledged = put.acknowledged.map(|revision| Response::Ok { revision, found: None });
-        Self {
-            key: put.key.clone(),
-            began: put.began,
-            ended: put.ended,
-            request: Request::Put { value: put.value.clone() },
-            response: acknowledged.unwrap_or(Response::Unknown),
-        }
+        let request = Request::Put { value: put.value.clone() };
+        let response = acknowledged.unwrap_or(Response::Unknown);
+        Self { key: put.key.clone(), began: put.began, ended: put.ended, request, response }
     }
 }
 
 impl From<&RecordedRead> for Operation {
     fn from(read: &RecordedRead) -> Self {
         let found = read.found.as_ref().map(|(value, _)| value.clone());
-        Self {
-            key: read.key.clone(),
-            began: read.began,
-            ended: read.ended,
-            request: Request::Get,
-            response: Response::Ok { revision: read.revision, found },
-        }
+        let (request, response) = (Request::Get, Response::Ok { revision: read.revision, found });
+        Self { key: read.key.clone(), began: read.began, ended: read.ended, request, response }
     }
 }
 

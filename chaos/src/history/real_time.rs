@@ -68,18 +68,14 @@ fn completed_operations(history: &History) -> Vec<CompletedOperation> {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{Request, Response, example::*},
-        *,
-    };
+    use super::*;
+    use crate::history::{Request, Response, example::*};
 
     #[test]
     fn a_read_behind_an_earlier_write_is_a_violation() {
-        let stale = history_from_puts_and_reads(
-            vec![recorded_put("a", "x", (0, 5), Some(4))],
-            vec![recorded_read("b", (6, 10), 3, None)],
-        );
-        let found = check(&stale);
+        let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
+        let reads = vec![recorded_read("b", (6, 10), 3, None)];
+        let found = check(&history_from_puts_and_reads(puts, reads));
         assert_eq!(found.len(), 1);
         assert!(found[0].evidence.contains("a read of b got revision 3"), "{found:?}");
     }
@@ -95,10 +91,9 @@ mod tests {
     fn a_delete_needs_a_new_revision_only_if_it_found_the_key() {
         let violations = |found: Option<&str>| {
             let response = Response::Ok { revision: 4, found: found.map(str::to_owned) };
-            let mut history =
-                history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 5), Some(4))], vec![]);
-            history.shared.push(shared_operation((6, 9), Request::Delete, response));
-            check(&history).len()
+            let puts = vec![recorded_put("a", "x", (0, 5), Some(4))];
+            let shared = vec![shared_operation((6, 9), Request::Delete, response)];
+            check(&History { puts, shared, ..History::default() }).len()
         };
         assert_eq!([violations(None), violations(Some("y"))], [0, 1]);
     }
@@ -107,8 +102,7 @@ mod tests {
     fn operations_that_overlap_may_come_in_either_order() {
         let reads =
             vec![recorded_read("b", (6, 10), 3, None), recorded_read("b", (11, 12), 4, None)];
-        let fine =
-            history_from_puts_and_reads(vec![recorded_put("a", "x", (0, 8), Some(4))], reads);
-        assert_eq!(check(&fine), []);
+        let puts = vec![recorded_put("a", "x", (0, 8), Some(4))];
+        assert_eq!(check(&history_from_puts_and_reads(puts, reads)), []);
     }
 }

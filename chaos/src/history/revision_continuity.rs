@@ -16,16 +16,13 @@ pub fn check(history: &History) -> Vec<Violation> {
         operations.iter().filter_map(|it| Some((it.ended, &it.key, it.response.revision()?)));
     let back = answers.filter(|(_, _, revision)| *revision < history.after);
     let first = back.min_by_key(|(ended, _, _)| *ended);
-    let violation = first.map(|(at, key, revision)| Violation {
-        invariant: RULE_NAME,
-        at,
-        evidence: format!(
-            "a response for {key} had revision {revision}, although clients had already seen \
-             revision {}",
-            history.after
-        ),
-    });
-    violation.into_iter().collect()
+    let Some((at, key, revision)) = first else { return Vec::new() };
+    let evidence = format!(
+        "a response for {key} had revision {revision}, although clients had already seen \
+         revision {}",
+        history.after
+    );
+    vec![Violation { invariant: RULE_NAME, at, evidence }]
 }
 
 #[cfg(test)]
@@ -35,10 +32,8 @@ mod tests {
     #[test]
     fn a_smaller_revision_than_before_is_a_violation() {
         let puts = || vec![recorded_put("a", "x", (0, 5), Some(40))];
-        let after = |after| History {
-            after,
-            ..history_from_puts_and_reads(puts(), vec![recorded_read("a", (6, 10), 41, None)])
-        };
+        let reads = || vec![recorded_read("a", (6, 10), 41, None)];
+        let after = |after| History { after, ..history_from_puts_and_reads(puts(), reads()) };
         assert_eq!(check(&after(0)), []);
         assert_eq!(check(&after(40)), []);
         let back = check(&after(41));

@@ -74,12 +74,7 @@ mod tests {
     #[test]
     fn a_write_of_unknown_outcome_may_be_read() {
         let puts = vec![recorded_put("a", "x", (0, 5), None)];
-        assert_eq!(
-            check(&history_from_puts_and_reads(
-                puts,
-                vec![recorded_read("a", (6, 10), 9, Some(("x", 7)))]
-            )),
-            []
-        );
+        let reads = vec![recorded_read("a", (6, 10), 9, Some(("x", 7)))];
+        assert_eq!(check(&history_from_puts_and_reads(puts, reads)), []);
     }
 }

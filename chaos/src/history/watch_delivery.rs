@@ -71,14 +71,11 @@ pub fn check(history: &History, received: &ReceivedWrites, now: Duration) -> Opt
         |put: &RecordedPut| received.values.contains(&(put.key.clone(), put.value.clone()));
     let mut missed = history.acknowledged_puts().filter(|(put, _)| is_due(put) && !is_known(put));
     let (put, revision) = missed.next()?;
-    Some(Violation {
-        invariant: RULE_NAME,
-        at: put.ended,
-        evidence: format!(
-            "`{}` was written to {} at revision {revision}, but a watching client never received it",
-            put.value, put.key
-        ),
-    })
+    let evidence = format!(
+        "`{}` was written to {} at revision {revision}, but a watching client never received it",
+        put.value, put.key
+    );
+    Some(Violation { invariant: RULE_NAME, at: put.ended, evidence })
 }
 
 #[cfg(test)]

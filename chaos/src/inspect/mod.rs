@@ -75,10 +75,8 @@ mod tests {
     #[test]
     fn a_rejection_is_shown_as_the_message_of_the_api_server() {
         assert_eq!(format_error_chain(&rejection("size is invalid")), "size is invalid");
-        assert_eq!(
-            format_error_chain(&WrapperError(rejection("size is invalid"))),
-            "failed to watch: size is invalid"
-        );
+        let wrapped = WrapperError(rejection("size is invalid"));
+        assert_eq!(format_error_chain(&wrapped), "failed to watch: size is invalid");
         assert_eq!(format_error_chain(&rejection("")), "the API server answered with status 422");
     }
 }

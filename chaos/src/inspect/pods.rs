@@ -34,17 +34,14 @@ pub fn select_member_pods(
     claims: &[core::PersistentVolumeClaim],
     adapter: Option<&Adapter>,
 ) -> Vec<PodWithAddress> {
-    let mut pods: Vec<PodWithAddress> = found
-        .iter()
-        .filter(|pod| match adapter {
-            Some(it) => {
-                it.pods.selects_pod(&serde_json::to_value(pod).unwrap_or_default(), cluster)
-            }
-            None => parse_pod_ordinal(pod.metadata.name.as_deref().unwrap_or_default(), cluster)
-                .is_some(),
-        })
-        .map(|pod| summarize_pod(pod, claims))
-        .collect();
+    let members = found.iter().filter(|pod| match adapter {
+        Some(it) => it.pods.selects_pod(&serde_json::to_value(pod).unwrap_or_default(), cluster),
+        None => {
+            let name = pod.metadata.name.as_deref().unwrap_or_default();
+            parse_pod_ordinal(name, cluster).is_some()
+        }
+    });
+    let mut pods: Vec<PodWithAddress> = members.map(|pod| summarize_pod(pod, claims)).collect();
     pods.sort_by_key(|(pod, _)| (parse_pod_ordinal(&pod.name, cluster), pod.created));
     pods
 }
@@ -57,9 +54,8 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
     let status = pod.status.clone().unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
     let conditions = status.conditions.unwrap_or_default();
-    let running = containers
-        .iter()
-        .any(|container| container.state.as_ref().is_some_and(|state| state.running.is_some()));
+    let running =
+        containers.iter().filter_map(|it| it.state.as_ref()).any(|it| it.running.is_some());
     let restarts: i32 = containers.iter().map(|container| container.restart_count).sum();
     let view = ObservedPod {
         name: pod.metadata.name.clone().unwrap_or_default(),

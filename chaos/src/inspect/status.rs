@@ -57,7 +57,7 @@ pub fn parse_cluster(object: &DynamicObject, adapter: Option<&Adapter>) -> Clust
 }
 
 fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
-    let (metadata, status) = (&object.metadata, &object.data["status"]);
+    let (metadata, spec, status) = (&object.metadata, &object.data["spec"], &object.data["status"]);
     let number = |value: &Value| value.as_u64().and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let conditions = parse_conditions(status);
     let progressing = conditions.iter().find(|it| it.kind == "Progressing");
@@ -66,13 +66,11 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         created: metadata.creation_timestamp.as_ref().map(|at| at.0),
         annotations: metadata.annotations.clone().unwrap_or_default(),
         generation: metadata.generation.unwrap_or_default(),
-        wanted: number(&object.data["spec"]["size"]),
+        wanted: number(&spec["size"]),
         // The version may have a leading `v`, like an image tag.
-        version: string_or_empty(&object.data["spec"]["version"])
-            .trim_start_matches('v')
-            .to_owned(),
-        memory_limit: optional_string(&object.data["spec"]["resources"]["limits"]["memory"]),
-        volume_size: optional_string(&object.data["spec"]["storage"]["size"]),
+        version: string_or_empty(&spec["version"]).trim_start_matches('v').to_owned(),
+        memory_limit: optional_string(&spec["resources"]["limits"]["memory"]),
+        volume_size: optional_string(&spec["storage"]["size"]),
         observed_generation: status["observedGeneration"].as_i64(),
         ready: number(&status["readyReplicas"]),
         phase: string_or_empty(&status["phase"]),
@@ -81,7 +79,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         drilled: optional_string(&status["backup"]["drill"]["ended"])
             .filter(|_| status["backup"]["drill"]["passed"] == true),
         deleting: metadata.deletion_timestamp.is_some(),
-        awaits_approval: object.data["spec"]["maintenance"].is_object()
+        awaits_approval: spec["maintenance"].is_object()
             && !object.annotations().contains_key(MAINTENANCE_ANNOTATION),
     }
 }

@@ -65,13 +65,9 @@ mod tests {
 
     fn reported_available(at: u64, running: &[u64]) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1), voter(2), voter(3)], running);
-        if let Some(resource) = &mut observed.resource {
-            resource.conditions.push(Condition {
-                kind: "Available".to_owned(),
-                holds: Some(true),
-                ..Condition::default()
-            });
-        }
+        let (kind, holds) = ("Available".to_owned(), Some(true));
+        let resource = observed.resource.as_mut().unwrap();
+        resource.conditions.push(Condition { kind, holds, ..Condition::default() });
         observed
     }
 

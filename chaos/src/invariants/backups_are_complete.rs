@@ -37,9 +37,8 @@ mod tests {
     fn manifest_without_snapshot_is_a_violation() {
         let mut observed = Observation::default();
         assert_eq!(BackupsAreComplete.judge(&observed), None);
-        observed
-            .forbidden_acts
-            .push(ForbiddenBehavior::HalfABackup("a.json names a.db".to_owned()));
+        let half = ForbiddenBehavior::HalfABackup("a.json names a.db".to_owned());
+        observed.forbidden_acts.push(half);
         assert!(BackupsAreComplete.judge(&observed).is_some());
     }
 }

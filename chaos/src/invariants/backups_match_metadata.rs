@@ -79,11 +79,9 @@ impl Invariant for BackupsMatchMetadata {
         let there: BTreeSet<&String> = observed.backups.iter().map(|it| &it.name).collect();
         self.required.retain(|name, _| there.contains(name));
         let newest = observed.member_statuses().max_by_key(|member| member.applied);
-        self.before = newest.map(|member| ObservedRevision {
-            cluster: member.cluster,
-            revision: member.revision,
-            at: observed.at,
-        });
+        let at = observed.at;
+        self.before =
+            newest.map(|it| ObservedRevision { cluster: it.cluster, revision: it.revision, at });
         found
     }
 }

@@ -32,10 +32,8 @@ impl Invariant for DataCopiesAreKept {
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
-        observed
-            .destructive_calls
-            .iter()
-            .find_map(|record| check_call_keeps_copies(record, observed))
+        let mut calls = observed.destructive_calls.iter();
+        calls.find_map(|record| check_call_keeps_copies(record, observed))
     }
 }
 

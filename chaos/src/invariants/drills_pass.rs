@@ -38,17 +38,11 @@ mod tests {
 
     #[test]
     fn a_drill_that_failed_is_a_violation() {
-        let observed = |reason: &str| Observation {
-            resource: Some(ObservedCluster {
-                conditions: vec![Condition {
-                    kind: "BackedUp".to_owned(),
-                    reason: reason.to_owned(),
-                    message: "backup b is damaged".to_owned(),
-                    ..Condition::default()
-                }],
-                ..ObservedCluster::default()
-            }),
-            ..Observation::default()
+        let observed = |reason: &str| {
+            let (kind, message) = ("BackedUp".to_owned(), "backup b is damaged".to_owned());
+            let condition = Condition { kind, holds: None, reason: reason.to_owned(), message };
+            let cluster = ObservedCluster { conditions: vec![condition], ..Default::default() };
+            Observation { resource: Some(cluster), ..Observation::default() }
         };
         assert_eq!(DrillsPass.judge(&observed("Fresh")), None);
         let evidence = DrillsPass.judge(&observed(DRILL_FAILED_REASON));

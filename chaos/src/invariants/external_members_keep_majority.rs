@@ -142,10 +142,9 @@ mod tests {
         let mut rule = ExternalMembersKeepMajority::default();
         assert_eq!(rule.judge(&with_voters(1, 5)), None);
         let removes = |id| {
-            let calls =
-                observation_with_call(CallEffect::RemovesMember(id), data_placement(3, 2, &[4, 5]))
-                    .destructive_calls;
-            Observation { destructive_calls: calls, ..with_voters(2, 5) }
+            let before = data_placement(3, 2, &[4, 5]);
+            let removal = observation_with_call(CallEffect::RemovesMember(id), before);
+            Observation { destructive_calls: removal.destructive_calls, ..with_voters(2, 5) }
         };
         assert!(rule.judge(&removes(2)).expect("a violation").contains("does not name"));
         assert_eq!(rule.judge(&removes(5)), None);

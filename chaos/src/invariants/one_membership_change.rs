@@ -59,9 +59,8 @@ mod tests {
     #[test]
     fn two_voters_that_have_not_started_are_a_violation() {
         let list = [voter(1), voter(2), voter(3), unstarted_voter(4), unstarted_voter(5)];
-        let evidence = OneMembershipChange
-            .judge(&observation_at(1, 10, &list, &[1, 2, 3]))
-            .expect("a violation");
+        let observed = observation_at(1, 10, &list, &[1, 2, 3]);
+        let evidence = OneMembershipChange.judge(&observed).expect("a violation");
         assert!(evidence.contains("2 voters have not started yet"), "{evidence}");
     }
 

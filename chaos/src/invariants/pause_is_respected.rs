@@ -62,15 +62,10 @@ mod tests {
     };
 
     fn observation_with(at: u64, paused: bool, act: CallEffect) -> Observation {
-        let calls = observation_with_call(act, data_placement(1, 1, &[1])).destructive_calls;
-        let calls = calls.into_iter().map(|mut record| {
-            record.at = Duration::from_secs(at);
-            record
-        });
-        let mut observed = Observation {
-            destructive_calls: calls.collect(),
-            ..observation_at(at, 10, &[voter(1)], &[1])
-        };
+        let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
+        observed.destructive_calls =
+            observation_with_call(act, data_placement(1, 1, &[1])).destructive_calls;
+        observed.destructive_calls[0].at = observed.at;
         let resource = observed.resource.as_mut().expect("there");
         resource.awaits_approval = true;
         if paused {

@@ -264,12 +264,8 @@ mod tests {
         assert_eq!(rule.judge(&observation_at(1, 10, &[voter(1)], &[1])), None);
         let grown = observation_at(2, 11, &[voter(1), unstarted_voter(2)], &[1]);
         assert_eq!(rule.judge(&grown), None);
-        let evidence = rule.judge(&grown);
-        assert!(
-            evidence
-                .expect("a violation")
-                .contains("1 of the new voters are alive, but quorum is 2")
-        );
+        let evidence = rule.judge(&grown).expect("a violation");
+        assert!(evidence.contains("1 of the new voters are alive, but quorum is 2"));
     }
 
     #[test]

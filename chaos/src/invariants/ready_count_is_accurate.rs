@@ -59,9 +59,7 @@ mod tests {
 
     fn reported_ready(at: u64, ready: u32) -> Observation {
         let mut observed = observation_at(at, 10, &[voter(1)], &[1]);
-        if let Some(resource) = &mut observed.resource {
-            resource.ready = ready;
-        }
+        observed.resource.as_mut().unwrap().ready = ready;
         observed
     }
 

@@ -41,9 +41,8 @@ mod tests {
     #[test]
     fn a_write_to_an_unowned_object_is_a_violation() {
         let touched = CallEffect::TouchesStranger("ConfigMap demo-config".to_owned());
-        let evidence = UnownedObjectsUntouched
-            .judge(&observation_with_call(touched, DataPlacement::default()));
-        let evidence = evidence.expect("a violation");
+        let observed = observation_with_call(touched, DataPlacement::default());
+        let evidence = UnownedObjectsUntouched.judge(&observed).expect("a violation");
         assert!(evidence.contains("modified ConfigMap demo-config"), "{evidence}");
     }
 

@@ -18,13 +18,11 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            if let Some(arguments) =
-                pod.pointer_mut(RESTORE_ARGS_POINTER).and_then(Value::as_array_mut)
-            {
-                let begin = arguments.iter().position(|it| it == "--begin-at");
+            let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER).and_then(Value::as_array_mut);
+            let Some(arguments) = arguments else { return };
+            if let Some(at) = arguments.iter().position(|it| it == "--begin-at") {
                 // Remove the flag and its value.
-                let begin = begin.map_or(0..0, |at| at..at + 2);
-                drop(arguments.drain(begin));
+                drop(arguments.drain(at..at + 2));
             }
         }),
     },
@@ -47,9 +45,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
              revision",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--begin-at", |_| {
-                "1000000000".to_owned()
-            });
+            let fixed = |_: &str| "1000000000".to_owned();
+            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--begin-at", fixed);
         }),
     },
     PlantedBug {
@@ -126,10 +123,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
              restored too",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
-            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--to", |to| {
-                let to: i64 = to.parse().unwrap_or_default();
-                (to + 20).to_string()
-            });
+            let later = |to: &str| (to.parse::<i64>().unwrap_or_default() + 20).to_string();
+            rewrite_flag_value(pod, RESTORE_ARGS_POINTER, "--to", later);
         }),
     },
     PlantedBug {

@@ -128,10 +128,8 @@ mod tests {
             score("three", false, None),
         ];
         let page = render_markdown(&scores, 5, "scenarios planted --card X");
-        assert!(
-            page.contains("**2 of 3 found**, 1 by the walk alone; median of seeds: 7"),
-            "{page}"
-        );
+        let totals = "**2 of 3 found**, 1 by the walk alone; median of seeds: 7";
+        assert!(page.contains(totals), "{page}");
         assert!(page.contains("| one | a \\| b | yes | 1 | 3 + 1 | 1.5 | safety: x |"), "{page}");
         assert!(page.contains("| three | a \\| b | no | **not found** |"), "{page}");
         assert!(page.contains("The other 2 planted bugs were not tested"), "{page}");

@@ -69,8 +69,7 @@ impl ObservedObjects {
             return Vec::new();
         };
         let backups = api.resource_of_kind("etcd.etcd.io/v1alpha1", "EtcdBackup");
-        let backups = backups.map(|kind| api.list(&kind, Some(namespace)));
-        let backups = backups.unwrap_or_default();
+        let backups = backups.map(|kind| api.list(&kind, Some(namespace))).unwrap_or_default();
         let clusters = api.list(&kind, Some(namespace)).into_iter();
         let seen = clusters.map(|cluster| Self {
             cluster,
@@ -96,9 +95,8 @@ pub async fn run_extra_actions(
         if operator.exit_status().is_some() {
             continue;
         }
-        for seen in world
-            .with_api_server_state(|api| ObservedObjects::list_for_each_cluster(api, namespace))
-        {
+        let list = |api: &mut ApiServer| ObservedObjects::list_for_each_cluster(api, namespace);
+        for seen in world.with_api_server_state(list) {
             if let Some(action) = rule(&seen) {
                 // A failed action is retried on the next change.
                 let _ = perform_action(&operator, namespace, &seen, &action).await;
@@ -113,47 +111,40 @@ async fn perform_action(
     seen: &ObservedObjects,
     action: &ExtraAction,
 ) -> Option<()> {
-    let kube = operator.create_api_clients().kube;
+    use ExtraAction::*;
+    let (kube, cluster) = (operator.create_api_clients().kube, &seen.cluster);
     match action {
-        ExtraAction::RemoveMember(member) => remove_member(operator, seen, member).await,
-        ExtraAction::Promote(member) => promote_learner(operator, seen, member).await,
-        ExtraAction::DeletePod(pod) => {
-            delete_named_object::<Pod>(kube, namespace, &seen.pods, pod).await
-        }
-        ExtraAction::DeleteClaim(claim) => {
+        RemoveMember(member) => remove_member(operator, seen, member).await,
+        Promote(member) => promote_learner(operator, seen, member).await,
+        DeletePod(pod) => delete_named_object::<Pod>(kube, namespace, &seen.pods, pod).await,
+        DeleteClaim(claim) => {
             delete_named_object::<PersistentVolumeClaim>(kube, namespace, &seen.claims, claim).await
         }
-        ExtraAction::AdoptConfigMap(config) => {
+        AdoptConfigMap(config) => {
             let configs: Api<ConfigMap> = Api::namespaced(kube, namespace);
-            set_cluster_as_owner(&configs, &seen.cluster, config).await
+            set_cluster_as_owner(&configs, cluster, config).await
         }
-        ExtraAction::AdoptBackup(backup) => {
-            set_cluster_as_owner(&backup_api(kube, namespace), &seen.cluster, backup).await
+        AdoptBackup(backup) => {
+            set_cluster_as_owner(&backup_api(kube, namespace), cluster, backup).await
         }
-        ExtraAction::GiveWord(key, value) => {
+        GiveWord(key, value) => {
             let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
             let (clusters, params) = (cluster_api(kube, namespace, None), PatchParams::default());
-            clusters.patch(object_name(&seen.cluster), &params, &patch).await.ok().map(drop)
+            clusters.patch(object_name(cluster), &params, &patch).await.ok().map(drop)
         }
-        ExtraAction::BackUpFor(what) => {
-            create_or_annotate_backup(kube, namespace, &seen.cluster, what).await
-        }
-        ExtraAction::MakeAnew => recreate_cluster(kube, namespace, &seen.cluster).await,
+        BackUpFor(what) => create_or_annotate_backup(kube, namespace, cluster, what).await,
+        MakeAnew => recreate_cluster(kube, namespace, cluster).await,
     }
 }
 
 async fn remove_member(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
-    call_via_other_member(operator, seen, member, async |client, id| {
-        client.member_remove(id).await.map(drop)
-    })
-    .await
+    let remove = async |client: &mut Etcd, id: u64| client.member_remove(id).await.map(drop);
+    call_via_other_member(operator, seen, member, remove).await
 }
 
 async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &str) -> Option<()> {
-    call_via_other_member(operator, seen, member, async |client, id| {
-        client.member_promote(id).await.map(drop)
-    })
-    .await
+    let promote = async |client: &mut Etcd, id: u64| client.member_promote(id).await.map(drop);
+    call_via_other_member(operator, seen, member, promote).await
 }
 
 /// Calls `send` with `member`'s ID and a client for another member. Tries the other members until one call succeeds.

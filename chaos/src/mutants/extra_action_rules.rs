@@ -23,8 +23,7 @@ fn is_terminating(object: &Value) -> bool {
 }
 
 fn is_ready(pod: &Value) -> bool {
-    let conditions = pod["status"]["conditions"].as_array();
-    let mut conditions = conditions.into_iter().flatten();
+    let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
     conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
@@ -107,10 +106,9 @@ pub(super) fn adopt_unowned_config_map(seen: &ObservedObjects) -> Option<ExtraAc
 pub(super) fn delete_pvcs_after_recovery(seen: &ObservedObjects) -> Option<ExtraAction> {
     let recoveries = seen.cluster["status"]["recoveries"].as_u64();
     let used = |claim: &Arc<Value>| {
-        let mut ready = member_pods(seen).filter(|pod| is_ready(pod));
-        ready.any(|pod| {
-            pvc_of_pod(seen, pod).is_some_and(|it| object_name(&it) == object_name(claim))
-        })
+        let ready = member_pods(seen).filter(|pod| is_ready(pod));
+        let mut mounted = ready.filter_map(|pod| pvc_of_pod(seen, pod));
+        mounted.any(|it| object_name(&it) == object_name(claim))
     };
     let mut claims = seen.claims.iter().filter(|it| !is_terminating(it) && !used(it));
     let left = claims.next().filter(|_| recoveries > Some(0))?;
@@ -203,10 +201,9 @@ mod tests {
         if terminating {
             claim["metadata"]["deletionTimestamp"] = json!("now");
         }
+        let cluster = json!({"metadata": {"name": "demo"}, "status": {"phase": "Running"}});
         ObservedObjects {
-            cluster: Arc::new(
-                json!({"metadata": {"name": "demo"}, "status": {"phase": "Running"}}),
-            ),
+            cluster: Arc::new(cluster),
             pods: vec![Arc::new(json!({
                 "metadata": {"name": "demo-0"},
                 "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "data-demo-0"}}]},
@@ -238,10 +235,8 @@ mod tests {
             let annotations = json!({RESTORE_ANNOTATION: "ab/backup-1"});
             let status = json!({"phase": "Running", "clusterID": id});
             let metadata = json!({"name": "demo", "annotations": annotations});
-            ObservedObjects {
-                cluster: Arc::new(json!({"metadata": metadata, "status": status})),
-                ..single_member_cluster(true, false)
-            }
+            let cluster = Arc::new(json!({"metadata": metadata, "status": status}));
+            ObservedObjects { cluster, ..single_member_cluster(true, false) }
         };
         assert_eq!(repeat_completed_restore(&cluster("ab")), None);
         let request =

@@ -14,10 +14,8 @@ pub(super) fn rewrite_message(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> O
     }
     let changed = change(message.to_vec());
     let length = u32::try_from(changed.len()).ok()?;
-    let mut framed = vec![0];
-    framed.extend(length.to_be_bytes());
-    framed.extend(changed);
-    Some(framed.into())
+    let header = [0_u8].into_iter().chain(length.to_be_bytes());
+    Some(header.chain(changed).collect())
 }
 
 #[cfg(test)]

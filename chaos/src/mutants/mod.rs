@@ -123,22 +123,21 @@ impl PlantedBugInterceptor {
     }
 
     fn mutate_request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
+        use CallDestination::{Etcd, Kubernetes};
         if !self.affects_call(call) {
             return None;
         }
         match (self.bug.how, call.to) {
-            (BugMechanism::Object(change), CallDestination::Kubernetes) => {
+            (BugMechanism::Object(change), Kubernetes) => {
                 let mut object: Value = serde_json::from_slice(body).ok()?;
                 change(&mut object, &mut self.memory.lock());
                 Some(object.to_string().into())
             }
-            (BugMechanism::Text(from, to), CallDestination::Kubernetes) => {
+            (BugMechanism::Text(from, to), Kubernetes) => {
                 let text = std::str::from_utf8(body).ok()?;
                 Some(text.replace(from, to).into())
             }
-            (BugMechanism::Message(change), CallDestination::Etcd) => {
-                grpc::rewrite_message(body, change)
-            }
+            (BugMechanism::Message(change), Etcd) => grpc::rewrite_message(body, change),
             _ => None,
         }
     }

@@ -148,11 +148,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "names-when-ready",
         story: "publishes DNS records only for ready members, but members need DNS to become ready",
         calls: &["PATCH services"],
-        how: Object(|service, _| {
-            if let Some(spec) = service["spec"].as_object_mut() {
-                spec.remove("publishNotReadyAddresses");
-            }
-        }),
+        how: Object(|service, _| remove_field(&mut service["spec"], "publishNotReadyAddresses")),
     },
     PlantedBug {
         name: "orphaned-pods",
@@ -184,10 +180,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
              found by Sieve)",
         calls: &["DELETE persistentvolumeclaims", "DELETE pods", "POST pods/eviction"],
         how: Object(|options, _| {
-            if let Some(options) = options.as_object_mut() {
-                options.remove("preconditions");
-                options.remove("deleteOptions");
-            }
+            remove_field(options, "preconditions");
+            remove_field(options, "deleteOptions");
         }),
     },
     PlantedBug {
@@ -403,8 +397,12 @@ fn add_replicas(set: &mut Value, more: i64) {
 }
 
 fn remove_owner_references(object: &mut Value) {
-    if let Some(metadata) = object["metadata"].as_object_mut() {
-        metadata.remove("ownerReferences");
+    remove_field(&mut object["metadata"], "ownerReferences");
+}
+
+fn remove_field(object: &mut Value, key: &str) {
+    if let Some(fields) = object.as_object_mut() {
+        fields.remove(key);
     }
 }
 

@@ -36,12 +36,9 @@ impl<'a> CallTarget<'a> {
         let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
         let (_, path) = path.split_once("/namespaces/")?;
         let mut parts = path.split('/');
-        let target = Self {
-            namespace: parts.next()?,
-            plural: parts.next()?,
-            name: parts.next().unwrap_or_default(),
-        };
-        (!query.contains("dryRun=")).then_some(target)
+        let (namespace, plural) = (parts.next()?, parts.next()?);
+        let name = parts.next().unwrap_or_default();
+        (!query.contains("dryRun=")).then_some(Self { namespace, plural, name })
     }
 
     pub(super) fn get_object(self, api: &ApiServer) -> Option<Arc<Value>> {
@@ -94,10 +91,9 @@ mod tests {
         let names = |verb: &str, rest: &str| {
             let path = format!("/api/v1/namespaces/default/configmaps{rest}");
             let call = write_call(format!("{verb} configmaps"), path);
-            CallTarget::all_from_call(&call, &deleted_collection_items(&api, &call))
-                .iter()
-                .map(|it| it.name)
-                .collect::<String>()
+            let selected = deleted_collection_items(&api, &call);
+            let targets = CallTarget::all_from_call(&call, &selected);
+            targets.iter().map(|it| it.name).collect::<String>()
         };
         assert_eq!(names("DELETE", ""), "abc");
         assert_eq!(names("DELETE", "?labelSelector=app%3Done"), "ab");

@@ -155,13 +155,10 @@ impl ClusterObjects {
         let has_alarm =
             self.pods.iter().any(|pod| pods.has_corrupt_alarm(NAMESPACE, object_name(pod)));
         let as_known = |disk: Disk| if has_alarm { disk } else { disk.without_bit_flips() };
-        let disks: Vec<(&Value, Disk)> = self
-            .volumes
-            .iter()
-            .filter_map(|volume| {
-                Some((&**volume, as_known(pods.persistent_volume_disk(object_name(volume))?)))
-            })
-            .collect();
+        let disks = self.volumes.iter().filter_map(|volume| {
+            Some((&**volume, as_known(pods.persistent_volume_disk(object_name(volume))?)))
+        });
+        let disks: Vec<(&Value, Disk)> = disks.collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
             let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
@@ -195,11 +192,8 @@ impl ClusterObjects {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
             |it: &Arc<Value>| object_name(it) == claim && it["metadata"]["uid"] != *uid;
-        if !uid.is_null() && self.claims.iter().any(is_another) {
-            object_name(volume)
-        } else {
-            claim
-        }
+        let is_name_taken = !uid.is_null() && self.claims.iter().any(is_another);
+        if is_name_taken { object_name(volume) } else { claim }
     }
 
     /// Whether a pod can still mount `volume`. This requires the volume's original PVC, and a node that matches its
@@ -207,9 +201,8 @@ impl ClusterObjects {
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
         let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
-        let lasts = claim.is_some_and(|claim| {
-            !is_terminating(claim) || self.is_claim_in_use(object_name(claim))
-        });
+        let lasts =
+            claim.is_some_and(|it| !is_terminating(it) || self.is_claim_in_use(object_name(it)));
         let terms = volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"].as_array();
         let has_node = terms.is_none_or(|terms| {
             let fits = |node: &Arc<Value>| terms.iter().any(|term| node_matches_term(node, term));
@@ -252,9 +245,8 @@ fn node_matches_term(node: &Value, term: &Value) -> bool {
     let mut expressions = term["matchExpressions"].as_array().into_iter().flatten();
     expressions.all(|it| {
         let label = it["key"].as_str().map(|key| &node["metadata"]["labels"][key]);
-        let values = it["values"].as_array().into_iter().flatten();
-        it["operator"] != "In"
-            || label.is_some_and(|label| values.into_iter().any(|it| it == label))
+        let mut values = it["values"].as_array().into_iter().flatten();
+        it["operator"] != "In" || label.is_some_and(|label| values.any(|it| it == label))
     })
 }
 
@@ -310,9 +302,8 @@ mod tests {
         let labels: Vec<&str> =
             objects.volumes.iter().map(|it| objects.volume_tracking_name(it)).collect();
         assert_eq!(labels, ["pvc-old", "data-demo-4"]);
-        assert!(
-            objects.claims_with_delete_policy(["data-demo-4"].into_iter()).contains("data-demo-4")
-        );
+        let deleted = objects.claims_with_delete_policy(["data-demo-4"].into_iter());
+        assert!(deleted.contains("data-demo-4"));
     }
 
     #[test]

@@ -11,9 +11,12 @@ mod unowned;
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
-use call_target::CallTarget;
-use data_copies::{ClusterObjects, is_terminating, object_name, pod_claim_names};
+use call_target::{CallTarget, deleted_collection_items};
+use data_copies::{
+    ClusterObjects, cluster_containing_member, is_terminating, object_name, pod_claim_names,
+};
 use parking_lot::Mutex;
+use restrictions::find_violated_restriction;
 use serde_json::Value;
 use simulator::{
     kubernetes::api::resource::STATEFUL_SETS,
@@ -85,9 +88,7 @@ impl CallRecorder {
         sent: &Bytes,
     ) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
-        let selected = self
-            .world
-            .with_api_server_state(|api| call_target::deleted_collection_items(api, call));
+        let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
         let targets = CallTarget::all_from_call(call, &selected);
         if let Some(record) = targets.iter().find_map(|it| self.detect_unowned_write(call, *it)) {
             return Some(record);
@@ -97,12 +98,7 @@ impl CallRecorder {
                 let member = removed_member_id(sent)?;
                 let objects = match self.adapter {
                     Some(_) => self.cluster_objects(NAMESPACE, "")?,
-                    None => data_copies::cluster_containing_member(
-                        &self.world,
-                        pods,
-                        NAMESPACE,
-                        member,
-                    )?,
+                    None => cluster_containing_member(&self.world, pods, NAMESPACE, member)?,
                 };
                 (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
             }
@@ -127,9 +123,7 @@ impl CallRecorder {
 
     fn detect_restricted_call(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
-        let act = self
-            .world
-            .with_api_server_state(|api| restrictions::find_violated_restriction(api, call))?;
+        let act = self.world.with_api_server_state(|api| find_violated_restriction(api, call))?;
         let name = CallTarget::from_call(call).map_or("", |it| it.name);
         let label = format!("{} {name}", call.name).trim_end().to_owned();
         Some(self.new_record(label, act, DataPlacement::default()))
@@ -213,9 +207,8 @@ impl ClusterObjects {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
         let lost = self.claims.iter().filter(|it| all || is_terminating(it));
-        self.claims_with_delete_policy(
-            lost.map(|it| object_name(it)).filter(|it| claims.contains(it)),
-        )
+        let lost = lost.map(|it| object_name(it)).filter(|it| claims.contains(it));
+        self.claims_with_delete_policy(lost)
     }
 }
 
@@ -348,12 +341,9 @@ mod tests {
 
     #[test]
     fn distinguishes_rejection_from_success() {
-        let call = |to| OutgoingCall {
-            to,
-            name: String::new(),
-            path: String::new(),
-            writes: true,
-            watches: false,
+        let call = |to| {
+            let (name, path) = (String::new(), String::new());
+            OutgoingCall { to, name, path, writes: true, watches: false }
         };
         let failure = Bytes::from_static(br#"{"kind": "Status", "status": "Failure"}"#);
         let success = Bytes::from_static(br#"{"kind": "Status", "status": "Success"}"#);

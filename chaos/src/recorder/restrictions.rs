@@ -131,9 +131,8 @@ mod tests {
 
     #[test]
     fn matches_cluster_objects_by_name() {
-        let is = |name| {
-            belongs_to_cluster(CallTarget { namespace: "default", plural: "pods", name }, "demo")
-        };
+        let target = |name| CallTarget { namespace: "default", plural: "pods", name };
+        let is = |name| belongs_to_cluster(target(name), "demo");
         for own in ["demo", "demo-client", "demo-config", "demo-2", "data-5f3e1c00-demo-2"] {
             assert!(is(own), "{own}");
         }

@@ -40,14 +40,12 @@ pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<
 /// unknown.
 pub(super) fn is_managed_by_user(object: &Value) -> bool {
     let managers = object["metadata"]["managedFields"].as_array();
-    managers.is_some_and(|all| {
-        all.iter().all(|it| it["manager"] == "user" || it["subresource"] == "status")
-    })
+    let is_users = |it: &Value| it["manager"] == "user" || it["subresource"] == "status";
+    managers.is_some_and(|all| all.iter().all(is_users))
 }
 
 fn has_operator_managed_owner(object: &Value) -> bool {
-    let owners = object["metadata"]["ownerReferences"].as_array();
-    let mut owners = owners.into_iter().flatten();
+    let mut owners = object["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     let ours = ["EtcdCluster", "EtcdBackup", "EtcdUser", "StatefulSet"];
     owners.any(|owner| ours.iter().any(|kind| owner["kind"] == *kind))
 }
@@ -62,8 +60,7 @@ fn has_cluster_uid_label(object: &Value, cluster: &Value) -> bool {
 fn is_stateful_set_claim(api: &ApiServer, claim: CallTarget<'_>) -> bool {
     let sets = api.list(&STATEFUL_SETS, Some(claim.namespace));
     sets.iter().filter(|set| has_operator_managed_owner(set)).any(|set| {
-        let templates = set["spec"]["volumeClaimTemplates"].as_array();
-        let mut templates = templates.into_iter().flatten();
+        let mut templates = set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten();
         templates.any(|template| {
             let front = format!("{}-{}-", object_name(template), object_name(set));
             claim.name.starts_with(&front)
@@ -100,9 +97,7 @@ mod tests {
         assert!(is_unowned("configmaps", "theirs"));
         assert!(!is_unowned("configmaps", "ours"));
         assert!(!is_unowned("configmaps", "nowhere"));
-        assert!(
-            is_unowned("persistentvolumeclaims", "data-demo-0"),
-            "no StatefulSet has a template for it"
-        );
+        let is_claim_unowned = is_unowned("persistentvolumeclaims", "data-demo-0");
+        assert!(is_claim_unowned, "no StatefulSet has a template for it");
     }
 }

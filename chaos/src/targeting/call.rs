@@ -87,10 +87,8 @@ impl FromStr for NthOccurrence {
     fn from_str(text: &str) -> Result<Self, String> {
         let digits = text.trim_end_matches(|c: char| c.is_ascii_lowercase());
         let number = if text == "next" { Some(1) } else { digits.parse().ok() };
-        number
-            .map(Self)
-            .filter(|nth| nth.0 > 0 && nth.to_string() == text)
-            .ok_or_else(|| format!("`{text}` is not one of `next`, `2nd`, `3rd`, `4th` and so on"))
+        let nth = number.map(Self).filter(|nth| nth.0 > 0 && nth.to_string() == text);
+        nth.ok_or_else(|| format!("`{text}` is not one of `next`, `2nd`, `3rd`, `4th` and so on"))
     }
 }
 

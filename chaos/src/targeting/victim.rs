@@ -298,9 +298,8 @@ mod tests {
     #[test]
     fn a_link_has_two_different_ends() {
         let observed = observation_at(1, 10, &[1, 2, 3].map(voter), &[1, 2, 3]);
-        let ends = |one: FaultTarget, other| {
-            one.find_victim_pair(other, &observed).map(|it| it.to_string())
-        };
+        let ends =
+            |one: FaultTarget, other| Some(one.find_victim_pair(other, &observed)?.to_string());
         assert_eq!(ends(Follower, Follower).as_deref(), Some("demo-1 and demo-2"));
         assert_eq!(ends(Follower, Ordinal(1)).as_deref(), Some("demo-2 and demo-1"));
         assert_eq!(ends(Leader, Ordinal(0)), None);

@@ -155,10 +155,8 @@ async fn compare_and_swap(
 }
 
 fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
-    header.map_or(Response::Unknown, |header| Response::Ok {
-        revision: header.revision(),
-        found: found.map(value_as_string),
-    })
+    let Some(header) = header else { return Response::Unknown };
+    Response::Ok { revision: header.revision(), found: found.map(value_as_string) }
 }
 
 pub(super) fn value_as_string(pair: &KeyValue) -> String {

@@ -91,10 +91,9 @@ impl Traffic {
             Arc::new(Mutex::new(History { began: clock.elapsed(), ..History::default() }));
         let factor = Arc::new(AtomicU32::new(1));
         let clients = CLIENTS_PER_OPERATION_TYPE.min(rates.keys.max(1));
+        let roles = [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)];
         for index in 0..clients {
-            for (role, rate) in
-                [(ClientRole::Writer, rates.puts), (ClientRole::Reader, rates.reads)]
-            {
+            for (role, rate) in roles {
                 let Some(period) = operation_interval(rate, rates.per, clients, index) else {
                     continue;
                 };

@@ -56,22 +56,19 @@ impl RequestGenerator {
     }
 
     pub(super) fn next_request(&mut self, removals: AllowedKeyRemovals) -> (String, Request) {
+        use Request::*;
         self.turn += 1;
         let value = format!("s{}-{}", self.client, self.turn);
         let key = self.rng.next_below(SHARED_KEY_COUNT as u64) as usize;
         let (key, request) = match (self.rng.next_below(10), self.lease) {
-            _ if self.is_in_doubt => (key, Request::Get),
-            (0..4, None) if removals.leases => {
-                (key, Request::Grant { lease: self.unique_lease_id() })
-            }
-            (0..4, Some(lease)) if lease.was_used => {
-                (lease.key, Request::Revoke { lease: lease.id })
-            }
-            (0..4, Some(lease)) => (lease.key, Request::Swap { value, lease: Some(lease.id) }),
-            (4, _) if removals.deletes => (key, Request::Delete),
-            (0 | 5, _) => (key, Request::Swap { value, lease: None }),
-            (1 | 6, _) => (key, Request::Get),
-            _ => (key, Request::CompareAndSwap { expected: self.last_seen[key].clone(), value }),
+            _ if self.is_in_doubt => (key, Get),
+            (0..4, None) if removals.leases => (key, Grant { lease: self.unique_lease_id() }),
+            (0..4, Some(lease)) if lease.was_used => (lease.key, Revoke { lease: lease.id }),
+            (0..4, Some(lease)) => (lease.key, Swap { value, lease: Some(lease.id) }),
+            (4, _) if removals.deletes => (key, Delete),
+            (0 | 5, _) => (key, Swap { value, lease: None }),
+            (1 | 6, _) => (key, Get),
+            _ => (key, CompareAndSwap { expected: self.last_seen[key].clone(), value }),
         };
         (self.keys[key].clone(), request)
     }
@@ -136,9 +133,8 @@ mod tests {
     fn keys_are_removed_only_in_the_allowed_ways() {
         let removals = |deletes, leases| {
             let ok = Response::Ok { revision: 1, found: None };
-            let requests =
-                generate_requests(AllowedKeyRemovals { deletes, leases }, &ok).into_iter();
-            let kinds = requests.filter_map(|request| match request {
+            let requests = generate_requests(AllowedKeyRemovals { deletes, leases }, &ok);
+            let kinds = requests.into_iter().filter_map(|request| match request {
                 Request::Delete => Some("delete"),
                 Request::Swap { lease: Some(_), .. } => Some("attach"),
                 Request::Revoke { .. } => Some("revoke"),

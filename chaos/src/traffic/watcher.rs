@@ -77,19 +77,16 @@ impl WatchLoop {
     }
 
     async fn watch_until_disconnected(&self, next: &mut Option<i64>) -> Result<(), Error> {
-        let opened = timeout(IDLE_TIMEOUT, self.connector.open(0)).await;
-        let opened = opened.map_err(|_| timeout_error())?;
+        let opened = with_idle_timeout(self.connector.open(0)).await?;
         let mut client = opened.map_err(Error::EndpointError)?;
         let from = match *next {
             Some(from) => from,
             None => *next.insert(self.read_current_revision(&mut client).await? + 1),
         };
         let options = WatchOptions::new().with_from_key().with_start_revision(from);
-        let stream = timeout(IDLE_TIMEOUT, client.watch([0u8], Some(options))).await;
-        let mut stream = stream.map_err(|_| timeout_error())??;
+        let mut stream = with_idle_timeout(client.watch([0u8], Some(options))).await??;
         loop {
-            let response = timeout(IDLE_TIMEOUT, stream.message()).await;
-            let Some(response) = response.map_err(|_| timeout_error())?? else { return Ok(()) };
+            let Some(response) = with_idle_timeout(stream.message()).await?? else { return Ok(()) };
             for event in response.events() {
                 let Some(written) = event.kv() else { continue };
                 *next = Some(written.mod_revision() + 1);
@@ -111,13 +108,13 @@ impl WatchLoop {
     /// Returns the current revision, read with a range request over all keys, and records the time.
     async fn read_current_revision(&self, client: &mut Client) -> Result<i64, Error> {
         let all = GetOptions::new().with_from_key().with_count_only();
-        let answer = timeout(IDLE_TIMEOUT, client.get([0u8], Some(all))).await;
-        let answer = answer.map_err(|_| timeout_error())??;
+        let answer = with_idle_timeout(client.get([0u8], Some(all))).await??;
         self.received.lock().since = Some(self.clock.elapsed());
         Ok(answer.header().map_or(0, |header| header.revision()))
     }
 }
 
-fn timeout_error() -> Error {
-    Error::EndpointError("timed out waiting for a response".to_owned())
+async fn with_idle_timeout<T>(request: impl Future<Output = T>) -> Result<T, Error> {
+    let answer = timeout(IDLE_TIMEOUT, request).await;
+    answer.map_err(|_| Error::EndpointError("timed out waiting for a response".to_owned()))
 }

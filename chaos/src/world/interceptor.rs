@@ -202,10 +202,9 @@ impl InterceptorState {
             }
         }
         self.kills.retain(|kill| kill.left > 0);
+        let timing = due?;
         for (_, kind) in OperatorCall::ALL.iter().filter(|(_, kind)| is_call_of_kind(*kind, call)) {
-            if let Some(timing) = due {
-                self.increment_coverage_counter(operator_kill_coverage_key(timing, *kind));
-            }
+            self.increment_coverage_counter(operator_kill_coverage_key(timing, *kind));
         }
         due
     }
@@ -253,24 +252,20 @@ fn is_deletion(call: &OutgoingCall) -> bool {
 }
 
 fn is_call_of_kind(kind: OperatorCall, call: &OutgoingCall) -> bool {
+    use OperatorCall::*;
     let kubernetes = |resource: &str| {
         let (verb, of) = call.name.split_once(' ').unwrap_or_default();
         call.to == CallDestination::Kubernetes && call.writes && verb != "DELETE" && of == resource
     };
     match kind {
-        OperatorCall::Write => call.writes,
-        OperatorCall::MemberAdd
-        | OperatorCall::MemberPromote
-        | OperatorCall::MemberRemove
-        | OperatorCall::MoveLeader => {
+        Write => call.writes,
+        MemberAdd | MemberPromote | MemberRemove | MoveLeader => {
             call.to == CallDestination::Etcd && call.name == kind.to_string()
         }
-        OperatorCall::ConfigWrite => kubernetes("configmaps"),
-        OperatorCall::StatefulSetWrite => {
-            kubernetes("statefulsets") || kubernetes("statefulsets/scale")
-        }
-        OperatorCall::StatusWrite => kubernetes("etcdclusters/status"),
-        OperatorCall::Deletion => call.to == CallDestination::Kubernetes && is_deletion(call),
+        ConfigWrite => kubernetes("configmaps"),
+        StatefulSetWrite => kubernetes("statefulsets") || kubernetes("statefulsets/scale"),
+        StatusWrite => kubernetes("etcdclusters/status"),
+        Deletion => call.to == CallDestination::Kubernetes && is_deletion(call),
     }
 }
 
@@ -285,13 +280,8 @@ mod tests {
     use crate::invariants::no_write_storm::MAX_WRITES_PER_WINDOW;
 
     fn call(to: CallDestination, name: &str) -> OutgoingCall {
-        OutgoingCall {
-            to,
-            name: name.to_owned(),
-            path: "/".to_owned(),
-            writes: !name.starts_with("GET ") && name != "MemberList",
-            watches: false,
-        }
+        let writes = !name.starts_with("GET ") && name != "MemberList";
+        OutgoingCall { to, name: name.to_owned(), path: "/".to_owned(), writes, watches: false }
     }
 
     #[test]
@@ -299,13 +289,8 @@ mod tests {
         let interceptor = OperatorInterceptor::default();
         interceptor.schedule_operator_kill(CallTiming::After, 2, OperatorCall::MemberAdd);
         let add = call(Etcd, "MemberAdd");
-        let decisions = [
-            interceptor.rule(&call(Etcd, "MemberList")),
-            interceptor.rule(&add),
-            interceptor.rule(&call(Kubernetes, "PATCH configmaps")),
-            interceptor.rule(&add),
-            interceptor.rule(&add),
-        ];
+        let (list, patch) = (call(Etcd, "MemberList"), call(Kubernetes, "PATCH configmaps"));
+        let decisions = [&list, &add, &patch, &add, &add].map(|it| interceptor.rule(it));
         assert_eq!(decisions, [Pass, Pass, Pass, DieAfter, Pass]);
     }
 

@@ -140,17 +140,12 @@ impl ObjectStore for FaultyStore {
         &self,
         locations: BoxStream<'static, Result<Path>>,
     ) -> BoxStream<'static, Result<Path>> {
-        match self.faults.fail_if_store_is_down() {
-            Ok(()) => self.store.delete_stream(locations),
-            Err(error) => error_stream(error),
-        }
+        let reachable = self.faults.fail_if_store_is_down();
+        reachable.map_or_else(error_stream, |()| self.store.delete_stream(locations))
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        match self.faults.fail_if_store_is_down() {
-            Ok(()) => self.store.list(prefix),
-            Err(error) => error_stream(error),
-        }
+        self.faults.fail_if_store_is_down().map_or_else(error_stream, |()| self.store.list(prefix))
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {

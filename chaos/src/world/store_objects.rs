@@ -72,13 +72,10 @@ impl SimPods {
 
 fn backup_objects_on_volume(files: &Arc<InMemory>) -> Vec<StoreObject> {
     let objects = read_in_memory_files(files).into_iter().map(|(file, content)| {
+        let key = file.location.to_string();
         let modified = Timestamp::from_microsecond(file.last_modified.timestamp_micros());
-        StoreObject {
-            key: file.location.to_string(),
-            content,
-            modified: modified.unwrap_or_default(),
-            store: StoreLocation::Volume(Arc::clone(files), file.location),
-        }
+        let store = StoreLocation::Volume(Arc::clone(files), file.location);
+        StoreObject { key, content, modified: modified.unwrap_or_default(), store }
     });
     objects.collect()
 }

@@ -39,9 +39,8 @@ impl VolumeSnapshots {
         for pod in world.with_api_server_state(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
             let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
-            if member.members.iter().filter(|(.., is_learner)| !is_learner).count()
-                < MIN_VOTERS_FOR_ROLLBACK
-            {
+            let voters = member.members.iter().filter(|(.., is_learner)| !is_learner);
+            if voters.count() < MIN_VOTERS_FOR_ROLLBACK {
                 continue;
             }
             for volume in pod_volume_names(world, text("name")) {

@@ -86,47 +86,37 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{RecordedPut, RecordedRead, example::*},
-        *,
-    };
+    use super::*;
+    use crate::history::{RecordedPut, RecordedRead, example::*};
 
     fn count_violations(puts: Vec<RecordedPut>, reads: Vec<RecordedRead>) -> usize {
         check(&history_from_puts_and_reads(puts, reads)).len()
     }
 
+    fn two_sequential_puts() -> Vec<RecordedPut> {
+        vec![recorded_put("a", "1", (0, 10), Some(2)), recorded_put("a", "2", (20, 30), Some(3))]
+    }
+
     #[test]
     fn sequential_operations_are_linearizable() {
-        let puts = vec![
-            recorded_put("a", "1", (0, 10), Some(2)),
-            recorded_put("a", "2", (20, 30), Some(3)),
-        ];
         let reads = vec![
             recorded_read("a", (12, 15), 2, Some(("1", 2))),
             recorded_read("a", (40, 45), 3, Some(("2", 3))),
             recorded_read("b", (40, 45), 3, None),
         ];
-        assert_eq!(count_violations(puts, reads), 0);
+        assert_eq!(count_violations(two_sequential_puts(), reads), 0);
     }
 
     #[test]
     fn stale_read_is_a_violation() {
-        let puts = vec![
-            recorded_put("a", "1", (0, 10), Some(2)),
-            recorded_put("a", "2", (20, 30), Some(3)),
-        ];
         let stale = vec![recorded_read("a", (40, 45), 3, Some(("1", 2)))];
-        assert_eq!(count_violations(puts, stale), 1);
+        assert_eq!(count_violations(two_sequential_puts(), stale), 1);
     }
 
     #[test]
     fn reads_during_a_write_never_go_from_new_to_old_value() {
-        let puts = || {
-            vec![
-                recorded_put("a", "1", (0, 10), Some(2)),
-                recorded_put("a", "2", (20, 100), Some(3)),
-            ]
-        };
+        let first = recorded_put("a", "1", (0, 10), Some(2));
+        let puts = || vec![first.clone(), recorded_put("a", "2", (20, 100), Some(3))];
         let old = recorded_read("a", (40, 45), 2, Some(("1", 2)));
         let new = |times| recorded_read("a", times, 3, Some(("2", 3)));
         assert_eq!(count_violations(puts(), vec![old.clone(), new((50, 55))]), 0);
@@ -135,19 +125,17 @@ mod tests {
 
     #[test]
     fn write_with_unknown_outcome_takes_effect_at_most_once() {
-        let puts = || {
-            vec![
-                recorded_put("a", "1", (0, 10), Some(2)),
-                recorded_put("a", "2", (20, 30), None),
-                recorded_put("a", "3", (300, 310), Some(4)),
-            ]
-        };
+        let puts = vec![
+            recorded_put("a", "1", (0, 10), Some(2)),
+            recorded_put("a", "2", (20, 30), None),
+            recorded_put("a", "3", (300, 310), Some(4)),
+        ];
         let saw = |value, times| recorded_read("a", times, 9, Some((value, 2)));
         let late = vec![saw("1", (100, 105)), saw("2", (200, 205)), saw("3", (400, 405))];
-        assert_eq!(count_violations(puts(), late), 0);
-        assert_eq!(count_violations(puts(), vec![saw("3", (400, 405))]), 0);
+        assert_eq!(count_violations(puts.clone(), late), 0);
+        assert_eq!(count_violations(puts.clone(), vec![saw("3", (400, 405))]), 0);
         let twice = vec![saw("2", (200, 205)), saw("3", (400, 405)), saw("2", (500, 505))];
-        assert_eq!(count_violations(puts(), twice), 1);
+        assert_eq!(count_violations(puts, twice), 1);
     }
 
     #[test]
@@ -158,10 +146,8 @@ mod tests {
 
     #[test]
     fn reading_an_unwritten_value_is_a_violation() {
-        assert_eq!(
-            count_violations(vec![], vec![recorded_read("a", (20, 25), 2, Some(("x", 2)))]),
-            1
-        );
+        let reads = vec![recorded_read("a", (20, 25), 2, Some(("x", 2)))];
+        assert_eq!(count_violations(vec![], reads), 1);
     }
 
     #[test]

@@ -15,20 +15,15 @@ pub(super) struct KeyState<'a> {
 
 impl<'a> KeyState<'a> {
     pub(super) fn allows_response(&self, request: &Request, response: &Response) -> bool {
+        use Request::{CompareAndSwap, Grant, Put, Revoke, Swap};
         let returns_current = response.returned_value() == self.value;
+        let succeeds = self.would_request_succeed(request);
         match (request, response) {
             (_, Response::Unknown) => true,
-            (
-                Request::Put { .. } | Request::Grant { .. } | Request::Revoke { .. },
-                Response::Ok { .. },
-            ) => self.would_request_succeed(request),
-            (_, Response::Ok { .. }) => self.would_request_succeed(request) && returns_current,
-            (Request::CompareAndSwap { .. }, Response::CompareFailed { .. }) => {
-                !self.would_request_succeed(request) && returns_current
-            }
-            (Request::Swap { .. } | Request::Revoke { .. }, Response::LeaseNotFound) => {
-                !self.would_request_succeed(request)
-            }
+            (Put { .. } | Grant { .. } | Revoke { .. }, Response::Ok { .. }) => succeeds,
+            (_, Response::Ok { .. }) => succeeds && returns_current,
+            (CompareAndSwap { .. }, Response::CompareFailed { .. }) => !succeeds && returns_current,
+            (Swap { .. } | Revoke { .. }, Response::LeaseNotFound) => !succeeds,
             (_, Response::CompareFailed { .. } | Response::LeaseNotFound) => false,
         }
     }

@@ -70,6 +70,7 @@ struct UsedValuesAndLeases<'a> {
 
 impl<'a> UsedValuesAndLeases<'a> {
     fn from_operations(operations: &[&'a Operation]) -> Self {
+        use Request::*;
         let mut uses = Self::default();
         for operation in operations {
             if let Some(value) = operation.response.returned_value() {
@@ -77,12 +78,10 @@ impl<'a> UsedValuesAndLeases<'a> {
                 *first = operation.ended.min(*first);
             }
             match &operation.request {
-                Request::CompareAndSwap { expected, .. } => {
-                    uses.compared.extend(expected.as_deref())
-                }
-                Request::Swap { lease, .. } => uses.leases.extend(*lease),
-                Request::Revoke { lease } => uses.leases.extend([*lease]),
-                Request::Get | Request::Put { .. } | Request::Delete | Request::Grant { .. } => {}
+                CompareAndSwap { expected, .. } => uses.compared.extend(expected.as_deref()),
+                Swap { lease, .. } => uses.leases.extend(*lease),
+                Revoke { lease } => uses.leases.extend([*lease]),
+                Get | Put { .. } | Delete | Grant { .. } => {}
             }
         }
         uses

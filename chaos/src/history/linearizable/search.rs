@@ -60,11 +60,8 @@ pub(super) fn find_linearization<'a>(
                 queue.push_front((next, used.clone()));
             }
         }
-        queue.extend(node.successors_by_optional_request(
-            problem,
-            &used,
-            problem.required[due].deadline,
-        ));
+        let now = problem.required[due].deadline;
+        queue.extend(node.successors_by_optional_request(problem, &used, now));
     }
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }

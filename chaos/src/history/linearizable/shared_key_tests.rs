@@ -39,12 +39,9 @@ fn is_linearizable_in_sequence(steps: impl IntoIterator<Item = (Request, Respons
 
 #[test]
 fn only_one_of_two_concurrent_transactions_wins() {
-    let race = |second| {
-        [
-            shared_operation((0, 9), compare_and_swap_request(None, "a"), ok_response(None)),
-            shared_operation((0, 9), compare_and_swap_request(None, "b"), second),
-        ]
-    };
+    let claim =
+        |value, response| shared_operation((0, 9), compare_and_swap_request(None, value), response);
+    let race = |second| [claim("a", ok_response(None)), claim("b", second)];
     assert!(is_linearizable(&race(compare_failed_response(Some("a")))));
     assert!(!is_linearizable(&race(ok_response(None))));
     assert!(!is_linearizable(&race(ok_response(Some("a")))));
@@ -53,13 +50,8 @@ fn only_one_of_two_concurrent_transactions_wins() {
 
 #[test]
 fn a_deleted_value_does_not_come_back() {
-    let then = |found| {
-        [
-            (swap_request("a", None), ok_response(None)),
-            (Delete, ok_response(Some("a"))),
-            (Get, ok_response(found)),
-        ]
-    };
+    let deleted = [(swap_request("a", None), ok_response(None)), (Delete, ok_response(Some("a")))];
+    let then = |found| deleted.clone().into_iter().chain([(Get, ok_response(found))]);
     assert!(is_linearizable_in_sequence(then(None)));
     assert!(!is_linearizable_in_sequence(then(Some("a"))));
 }
@@ -67,16 +59,13 @@ fn a_deleted_value_does_not_come_back() {
 #[test]
 fn a_revoke_deletes_the_key_only_while_it_is_attached() {
     let revoked = |between, found| {
-        let leased = [
+        is_linearizable_in_sequence([
             (Grant { lease: 1 }, ok_response(None)),
             (swap_request("a", Some(1)), ok_response(None)),
-        ];
-        let rest = [
             (between, ok_response(Some("a"))),
             (Revoke { lease: 1 }, ok_response(None)),
             (Get, ok_response(found)),
-        ];
-        is_linearizable_in_sequence(leased.into_iter().chain(rest))
+        ])
     };
     assert!(revoked(Get, None) && !revoked(Get, Some("a")));
     assert!(revoked(swap_request("b", None), Some("b")) && !revoked(swap_request("b", None), None));
@@ -86,16 +75,11 @@ fn a_revoke_deletes_the_key_only_while_it_is_attached() {
 fn a_granted_lease_exists_until_it_is_revoked() {
     let (grant, put) = ((Grant { lease: 1 }, ok_response(None)), swap_request("a", Some(1)));
     assert!(!is_linearizable_in_sequence([grant.clone(), (put.clone(), LeaseNotFound)]));
-    assert!(is_linearizable_in_sequence([
-        grant.clone(),
-        (Revoke { lease: 1 }, Unknown),
-        (put.clone(), LeaseNotFound)
-    ]));
-    assert!(!is_linearizable_in_sequence([
-        grant,
-        (Revoke { lease: 1 }, ok_response(None)),
-        (put, ok_response(None))
-    ]));
+    let revoke = |response| (Revoke { lease: 1 }, response);
+    let maybe_revoked = [grant.clone(), revoke(Unknown), (put.clone(), LeaseNotFound)];
+    assert!(is_linearizable_in_sequence(maybe_revoked));
+    let revoked = [grant, revoke(ok_response(None)), (put, ok_response(None))];
+    assert!(!is_linearizable_in_sequence(revoked));
 }
 
 #[test]
@@ -136,13 +120,8 @@ fn a_stale_read_is_found_after_many_unknown_operations_on_leases() {
             (Get, ok_response(None)),
         ]
     });
-    let end = |found| {
-        [
-            (swap_request("a", None), ok_response(None)),
-            (swap_request("b", None), ok_response(Some("a"))),
-            (Get, ok_response(found)),
-        ]
-    };
+    let swap = |value, previous| (swap_request(value, None), ok_response(previous));
+    let end = |found| [swap("a", None), swap("b", Some("a")), (Get, ok_response(found))];
     assert!(is_linearizable_in_sequence(outages.clone().chain(end(Some("b")))));
     assert!(!is_linearizable_in_sequence(outages.chain(end(Some("a")))));
 }
@@ -163,17 +142,13 @@ fn random_operation(rng: &mut SplitMix64, index: u64) -> Operation {
     let mut earlier =
         || Some(rng.next_below(2 * index + 1)).filter(|it| *it < index).map(|it| it.to_string());
     let (value, expected, found) = (index.to_string(), earlier(), earlier());
+    let compare_and_swap = compare_and_swap_request(expected.as_deref(), &value);
     let (request, response) = match rng.next_below(8) {
         0 => (Get, ok_response(found.as_deref())),
         1 => (Request::Put { value }, ok_response(None)),
         2 => (swap_request(&value, Some(1)), ok_response(found.as_deref())),
-        3 if expected == found => {
-            (compare_and_swap_request(expected.as_deref(), &value), ok_response(found.as_deref()))
-        }
-        3 => (
-            compare_and_swap_request(expected.as_deref(), &value),
-            compare_failed_response(found.as_deref()),
-        ),
+        3 if expected == found => (compare_and_swap, ok_response(found.as_deref())),
+        3 => (compare_and_swap, compare_failed_response(found.as_deref())),
         4 => (Delete, ok_response(found.as_deref())),
         5 => (Grant { lease: 1 }, ok_response(None)),
         6 => (Revoke { lease: 1 }, ok_response(None)),
