@@ -116,33 +116,27 @@ fn next_step(
     schedule: StepPriority,
     decisions: &mut DecisionCache<'_>,
 ) -> Option<(Step, StepResult)> {
+    use TimeSinceChange::{Old, Settled};
     let mut reconcile = |age| {
         let pass = ReconcilePass::fault_free(age);
         Some((Step::Pass(pass), run_reconcile_pass(world, pass, decisions)?))
     };
     let next_enabled = match schedule {
-        StepPriority::World => {
-            next_environment_step(world).or_else(|| reconcile(TimeSinceChange::Settled))
-        }
-        StepPriority::Operator => {
-            reconcile(TimeSinceChange::Settled).or_else(|| next_environment_step(world))
-        }
+        StepPriority::World => next_environment_step(world).or_else(|| reconcile(Settled)),
+        StepPriority::Operator => reconcile(Settled).or_else(|| next_environment_step(world)),
     };
     // Timeouts expire only when no other step is enabled.
-    next_enabled.or_else(|| reconcile(TimeSinceChange::Old))
+    next_enabled.or_else(|| reconcile(Old))
 }
 
 fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
-    let mut first = None;
-    for slot in ordinals() {
+    ordinals().find_map(|slot| {
+        let mut first = None;
         visit_environment_steps(world, slot, &mut |step, next| {
             first.get_or_insert((step, next));
         });
-        if first.is_some() {
-            break;
-        }
-    }
-    first
+        first
+    })
 }
 
 /// Whether the cluster matches the spec and the planner has nothing to do or wait for.
@@ -153,16 +147,15 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
         world.kube.slots.iter().all(|seen| seen.pod == Pod::None)
     } else {
         let set = StatefulSetState { replicas: world.kube.size, template: Template::Good };
-        world.has_leader()
-            && world.kube.set == Some(set)
-            && ordinals().all(|slot| {
-                let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
-                if slot < size {
-                    is_healthy_voter(member, seen)
-                } else {
-                    is_ordinal_unused(member, seen)
-                }
-            })
+        let is_as_specified = |slot: usize| {
+            let (member, seen) = (&world.members[slot], &world.kube.slots[slot]);
+            if slot < size {
+                is_healthy_voter(member, seen)
+            } else {
+                is_ordinal_unused(member, seen)
+            }
+        };
+        world.has_leader() && world.kube.set == Some(set) && ordinals().all(is_as_specified)
     };
     matches_spec && decisions.decision_for(&view).settled
 }

@@ -165,9 +165,7 @@ fn to_model_action(action: &Action) -> ModelAction {
         | Action::CancelDowngrade
         | Action::PassLeadership { .. }
         | Action::RemoveOther { .. }
-        | Action::DisarmAlarm { .. } => {
-            unreachable!("not modelled: {action}")
-        }
+        | Action::DisarmAlarm { .. } => unreachable!("not modelled: {action}"),
     }
 }
 

@@ -145,10 +145,8 @@ impl World {
     /// Starts the container of a pod that is not running. Returns `None` if the state does not change.
     pub fn start_container(&self, slot: usize) -> Option<Result<Self, BrokenRule>> {
         let seen = self.kube.slots[slot];
-        let waits = matches!(
-            seen.pod,
-            Pod::Pending | Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig
-        );
+        let has_exited = matches!(seen.pod, Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig);
+        let waits = seen.pod == Pod::Pending || has_exited;
         let mountable =
             seen.claim == Claim::Bound || (seen.claim == Claim::Going && seen.pod != Pod::Pending);
         if !waits || !mountable || seen.template == Template::Bad {

@@ -90,15 +90,9 @@ impl World {
 
     /// Fault: the operator's caches stop updating and keep the current Kubernetes state.
     pub fn freeze_cache(&self) -> Option<Self> {
-        self.cache.is_none().then_some(Self {
-            cache: Some(StaleCache {
-                kube: self.kube,
-                same_pod: [true; MAX_MEMBERS],
-                same_claim: [true; MAX_MEMBERS],
-                edited: false,
-            }),
-            ..*self
-        })
+        let same = [true; MAX_MEMBERS];
+        let cache = StaleCache { kube: self.kube, same_pod: same, same_claim: same, edited: false };
+        self.cache.is_none().then_some(Self { cache: Some(cache), ..*self })
     }
 
     /// Step: the operator's caches catch up.

@@ -49,10 +49,8 @@ fn main() -> ExitCode {
         return ExitCode::from(64);
     }
     if trust {
-        return print_cert_rotation_report(&trust::check_certificate_rotation(
-            &trust::next_rotation_step,
-            edits,
-        ));
+        let report = trust::check_certificate_rotation(&trust::next_rotation_step, edits);
+        return print_cert_rotation_report(&report);
     }
     let bounds = SearchBounds { largest: sizes, edits, faults, version, states };
     let start = Instant::now();

@@ -191,10 +191,8 @@ fn unpack_kube_state(reader: &mut BitReader) -> KubeState {
     let World { kube: nothing, .. } = World::new(0, RemainingBudget { edits: 0, faults: 0 });
     let (size, bad, has_id) = (reader.read_u8(3), reader.read_bool(), reader.read_bool());
     let exists = reader.read_bool();
-    let set = StatefulSetState {
-        replicas: reader.read_u8(3),
-        template: Template::from_number(reader.read_bits(2)),
-    };
+    let replicas = reader.read_u8(3);
+    let set = StatefulSetState { replicas, template: Template::from_number(reader.read_bits(2)) };
     KubeState { size, bad, has_id, set: exists.then_some(set), ..nothing }
 }
 
@@ -253,8 +251,7 @@ mod tests {
             }
             worlds = next_worlds;
         }
-        let different: BTreeSet<[u64; MAX_MEMBERS + 1]> =
-            packs.iter().map(|packed| packed.0).collect();
+        let different: BTreeSet<_> = packs.iter().map(|packed| packed.0).collect();
         assert_eq!(different.len(), prints.len());
     }
 }

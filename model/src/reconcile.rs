@@ -62,10 +62,8 @@ pub fn run_reconcile_pass(
         return None;
     }
     let after = apply_decision(world, pass.end, decision, limit);
-    if matches!(&after, Ok(after) if after == world) {
-        return None;
-    }
-    Some(after)
+    let is_unchanged = matches!(&after, Ok(after) if after == world);
+    (!is_unchanged).then_some(after)
 }
 
 fn apply_decision(
@@ -115,11 +113,8 @@ fn bootstrap_from_seeded_volumes(world: &mut World, members: u8) {
             MemberState { role: Role::Voter, published: Published::Name, data: Data::Here };
         let seen = &mut world.kube.slots[slot];
         seen.claim = Claim::Bound;
-        seen.record = MemberStatusEntry {
-            member_ref: RecordedMember::Present,
-            learner: false,
-            volume: Volume::Same,
-        };
+        let member_ref = RecordedMember::Present;
+        seen.record = MemberStatusEntry { member_ref, learner: false, volume: Volume::Same };
         if let Some(cache) = &mut world.cache {
             cache.same_claim[slot] = false;
         }
@@ -156,18 +151,17 @@ fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) 
 /// Whether the last-moment checks let `act` proceed. The operator rereads the spec, pod or PVC before it removes a
 /// member, and the API server deletes a pod only if the pod is unchanged.
 fn preconditions_hold(world: &World, act: ModelAction) -> bool {
+    let cached = world.cached_kube_state();
     match act {
-        ModelAction::Remove(_, RemovalReason::ScaleDown) => {
-            world.cached_kube_state().size == world.kube.size
-        }
+        ModelAction::Remove(_, RemovalReason::ScaleDown) => cached.size == world.kube.size,
         ModelAction::Remove(slot, RemovalReason::DataLost(_)) => {
             let slot = usize::from(slot);
             world.is_cached_pod_current(slot) && world.is_cached_claim_current(slot)
         }
         ModelAction::Restart(slot, _) => {
             let slot = usize::from(slot);
-            let unchanged = world.cached_kube_state().slots[slot].pod == world.kube.slots[slot].pod;
-            world.is_cached_pod_current(slot) && unchanged
+            world.is_cached_pod_current(slot)
+                && cached.slots[slot].pod == world.kube.slots[slot].pod
         }
         _ => true,
     }
@@ -195,9 +189,7 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
                 world.leader = Some(slot);
             }
         }
-        ModelAction::Restart(slot, _) => {
-            *world = world.delete_pod(usize::from(slot)).unwrap_or(*world);
-        }
+        ModelAction::Restart(slot, _) => *world = world.delete_pod(slot.into()).unwrap_or(*world),
         ModelAction::DeleteClaim(slot) => {
             let slot = usize::from(slot);
             if world.is_cached_claim_current(slot) && world.kube.slots[slot].claim == Claim::Bound {
@@ -213,17 +205,14 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
 fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
     for slot in ordinals() {
         let mut record = decision.records[slot];
-        let left = decision.act.is_some_and(
-            |act| matches!(act, ModelAction::Remove(other, _) if other == ordinal_to_u8(slot)),
-        ) && before.members[slot] != after.members[slot];
+        let ordinal = ordinal_to_u8(slot);
+        let left = matches!(decision.act, Some(ModelAction::Remove(other, _)) if other == ordinal)
+            && before.members[slot] != after.members[slot];
         if record.member_ref == RecordedMember::Earlier
             || (record.member_ref == RecordedMember::Present && left)
         {
-            record = MemberStatusEntry {
-                member_ref: RecordedMember::Earlier,
-                volume: Volume::None,
-                ..record
-            };
+            record.member_ref = RecordedMember::Earlier;
+            record.volume = Volume::None;
         }
         if record.volume == Volume::Same && !after.is_cached_claim_current(slot) {
             record.volume = Volume::Other;

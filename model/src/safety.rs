@@ -107,10 +107,7 @@ pub fn check_action(
             let needed = world.members[at].role != Role::None
                 && world.members[at].data == Data::Here
                 && world.is_cached_claim_current(at);
-            if needed {
-                return Err(BrokenRule::MembersVolume(slot));
-            }
-            Ok(())
+            if needed { Err(BrokenRule::MembersVolume(slot)) } else { Ok(()) }
         }
         ModelAction::MoveLeader(_) => Ok(()),
     }
@@ -267,9 +264,8 @@ mod tests {
 
     #[test]
     fn restart_requires_all_voters_running_and_no_learner() {
-        let restart = |world: &World| {
-            check_action(world, ModelAction::Restart(1, RestartReason::Outdated), 1)
-        };
+        let act = ModelAction::Restart(1, RestartReason::Outdated);
+        let restart = |world: &World| check_action(world, act, 1);
         assert_eq!(restart(&running_cluster(3)), Ok(()));
         let one_down = modified(running_cluster(3), |world| world.mark_container_crashed(2));
         assert_eq!(restart(&one_down), Err(BrokenRule::RestartBesideSick(1)));
@@ -285,9 +281,8 @@ mod tests {
         let left = modified(three, |world| world.members[1] = MemberState::NONE);
         assert_eq!(delete(&left), Ok(()));
 
-        let fewer = modified(three, |world| {
-            world.kube.set = Some(StatefulSetState { replicas: 2, template: Template::Good });
-        });
+        let two_pods = StatefulSetState { replicas: 2, template: Template::Good };
+        let fewer = modified(three, |world| world.kube.set = Some(two_pods));
         let too_few = Err(BrokenRule::PodsBelowMembers { replicas: 2, slot: 2 });
         assert_eq!(check_replicas_and_bootstrap(&three, &fewer), too_few);
         let again = modified(three, |world| world.kube.slots[0].file = File::New);

@@ -210,12 +210,8 @@ impl StateSpaceSearch<'_> {
             }
         });
         let (step, broken) = found?;
-        Some(ViolationWithoutTrace {
-            state,
-            taken: vec![(step, *world)],
-            is_fault_free: false,
-            broken,
-        })
+        let taken = vec![(step, *world)];
+        Some(ViolationWithoutTrace { state, taken, is_fault_free: false, broken })
     }
 
     fn build_trace(&mut self, found: ViolationWithoutTrace) -> TracedViolation {

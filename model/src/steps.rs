@@ -139,6 +139,7 @@ fn visit_faulty_passes(
     decisions: &mut DecisionCache<'_>,
     visit: &mut dyn FnMut(Step, StepResult),
 ) {
+    use ReconcileOutcome::{CrashAfterApply, CrashBeforeStatus, Late, WritesRejected};
     let left = budget_after_fault(world);
     let mut try_pass = |one: ReconcilePass| {
         if let Some(next) = run_reconcile_pass(world, one, decisions) {
@@ -146,12 +147,7 @@ fn visit_faulty_passes(
         }
     };
     for age in TimeSinceChange::ALL {
-        for end in [
-            ReconcileOutcome::WritesRejected,
-            ReconcileOutcome::CrashAfterApply,
-            ReconcileOutcome::CrashBeforeStatus,
-            ReconcileOutcome::Late,
-        ] {
+        for end in [WritesRejected, CrashAfterApply, CrashBeforeStatus, Late] {
             try_pass(ReconcilePass { end, ..ReconcilePass::fault_free(age) });
         }
     }
@@ -201,6 +197,7 @@ impl fmt::Display for Step {
 }
 
 fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::Result {
+    use ReconcileOutcome::*;
     let when = match pass.age {
         TimeSinceChange::Young => "immediately",
         TimeSinceChange::Settled => "after half a minute",
@@ -210,19 +207,11 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
     if let Some(slot) = pass.unreachable {
         write!(f, " and cannot reach member {slot}")?;
     }
-    match pass.end {
-        ReconcileOutcome::Whole => Ok(()),
-        ReconcileOutcome::WritesRejected => {
-            write!(f, ", and the API server rejects every write except the status")
-        }
-        ReconcileOutcome::CrashAfterApply => {
-            write!(f, ", applies its objects, then crashes before the planned action")
-        }
-        ReconcileOutcome::CrashBeforeStatus => {
-            write!(f, ", runs the planned action, then crashes before writing the status")
-        }
-        ReconcileOutcome::Late => {
-            write!(f, ", and gets an error for a change that etcd commits later")
-        }
-    }
+    f.write_str(match pass.end {
+        Whole => return Ok(()),
+        WritesRejected => ", and the API server rejects every write except the status",
+        CrashAfterApply => ", applies its objects, then crashes before the planned action",
+        CrashBeforeStatus => ", runs the planned action, then crashes before writing the status",
+        Late => ", and gets an error for a change that etcd commits later",
+    })
 }

@@ -83,13 +83,9 @@ impl PlannerTranslator {
             template_hash: template_hash(template),
             ..desired.clone()
         };
-        Self {
-            desired: std::array::from_fn(|size| {
-                [Template::Good, Template::Bad].map(|template| with_spec(size, template))
-            }),
-            version: version.to_string(),
-            slots,
-        }
+        let with_size =
+            |size| [Template::Good, Template::Bad].map(|template| with_spec(size, template));
+        Self { desired: std::array::from_fn(with_size), version: version.to_string(), slots }
     }
 
     pub fn desired_state_for(&self, view: &OperatorView) -> &Desired {
@@ -161,10 +157,8 @@ impl PlannerTranslator {
         }
         let members = ordinals().zip(&view.members);
         let members = members.filter(|(_, member)| member.role != Role::None);
-        Membership::Known {
-            cluster_id: CLUSTER_ID,
-            members: members.map(|(slot, member)| self.etcd_member(slot, member)).collect(),
-        }
+        let members = members.map(|(slot, member)| self.etcd_member(slot, member));
+        Membership::Known { cluster_id: CLUSTER_ID, members: members.collect() }
     }
 
     fn etcd_member(&self, slot: usize, member: &MemberState) -> etcd::Member {

@@ -140,17 +140,14 @@ impl<'a> CertificateFixtures<'a> {
         let names = [SERVICE_DNS_NAME.to_owned()];
         let begin = |name: &str| {
             let signers = ClusterCas::new(name, time).expect("authorities");
-            let first =
-                ActiveCertificates::issue_initial(&desired_certificates(&signers, &names, time))
-                    .expect("certificates");
+            let desired = desired_certificates(&signers, &names, time);
+            let first = ActiveCertificates::issue_initial(&desired).expect("certificates");
             (signers, first)
         };
         let companies = (0..=changes).map(|_| {
             let (signers, first) = begin("company");
-            ExternalCertificate {
-                server: first.server,
-                authorities: vec![signers.clients.current.certificate],
-            }
+            let authorities = vec![signers.clients.current.certificate];
+            ExternalCertificate { server: first.server, authorities }
         });
         Self {
             rule,
@@ -164,11 +161,9 @@ impl<'a> CertificateFixtures<'a> {
     }
 
     fn cluster_certificates(&self, signer: SigningCa) -> &(ClusterCas, ActiveCertificates) {
-        match signer {
-            SigningCa::Cluster(number) | SigningCa::Next(number) | SigningCa::Company(number) => {
-                &self.clusters[usize::from(number)]
-            }
-        }
+        let (SigningCa::Cluster(index) | SigningCa::Next(index) | SigningCa::Company(index)) =
+            signer;
+        &self.clusters[usize::from(index)]
     }
 
     fn server_certificate(&self, signer: SigningCa) -> CertKeyPair {
@@ -184,9 +179,7 @@ impl<'a> CertificateFixtures<'a> {
         match signer {
             SigningCa::Cluster(_) => both.current.certificate.clone(),
             SigningCa::Next(_) => both.next.certificate.clone(),
-            SigningCa::Company(number) => {
-                self.companies[usize::from(number)].authorities[0].clone()
-            }
+            SigningCa::Company(index) => self.companies[usize::from(index)].authorities[0].clone(),
         }
     }
 
@@ -202,8 +195,7 @@ impl<'a> CertificateFixtures<'a> {
         is_propagated: bool,
     ) -> ActiveCertificates {
         let list = |signers: &[SigningCa], of_peers| {
-            let certificates = signers.iter().map(|it| self.ca_certificate(*it, of_peers));
-            certificates.collect()
+            signers.iter().map(|it| self.ca_certificate(*it, of_peers)).collect()
         };
         let ago = if is_propagated { PROPAGATION_DELAY } else { SignedDuration::ZERO };
         ActiveCertificates {
@@ -225,10 +217,8 @@ impl<'a> CertificateFixtures<'a> {
         if let Some(known) = self.signed.get(&pair.certificate) {
             return *known;
         }
-        let mut all = self.all_signers();
-        let found = all.find(|it| pair.is_signed_by(&self.ca_certificate(*it, of_peers)));
-        let found = found.expect("a known CA signed the certificate");
-        drop(all);
+        let is_signer = |it: &SigningCa| pair.is_signed_by(&self.ca_certificate(*it, of_peers));
+        let found = self.all_signers().find(is_signer).expect("a known CA signed the certificate");
         self.signed.insert(pair.certificate.clone(), found);
         found
     }
@@ -357,18 +347,16 @@ impl TrustState {
         for holder in 0..CERT_HOLDER_COUNT {
             let who =
                 if holder < MEMBER_COUNT { format!("member {holder}") } else { "the user".into() };
-            step(format!("{who} receives the updated certificate files"), &|it| {
-                it.files[holder] = it.now;
-            });
+            let what = format!("{who} receives the updated certificate files");
+            step(what, &|it| it.files[holder] = it.now);
         }
         if self.signers < changes {
             step("the user deletes the CA Secret".to_owned(), &|it| it.signers += 1);
         }
         for company in 0..=changes {
             if self.company.is_none_or(|now| now < company) {
-                step(format!("the user supplies external certificate {company}"), &|it| {
-                    it.company = Some(company);
-                });
+                let what = format!("the user supplies external certificate {company}");
+                step(what, &|it| it.company = Some(company));
             }
         }
         steps
