@@ -117,16 +117,12 @@ fn time_scaling_by_script(
     // The script prints `SIZE SECONDS` after each step.
     let seconds: Vec<f64> =
         text.lines().filter_map(|line| line.split(' ').nth(1)?.parse().ok()).collect();
-    SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success()).ok_or_else(
-        || {
-            format!(
-                "expected {} timings, but the script printed {text:?} ({})",
-                SCALING_STEP_SIZES.len(),
-                output.status
-            )
+    let count = SCALING_STEP_SIZES.len();
+    let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
+    timings.ok_or_else(|| {
+        format!("expected {} timings, but the script printed {text:?} ({})", count, output.status)
             .into()
-        },
-    )
+    })
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -142,9 +138,7 @@ mod tests {
     fn scenario_has_one_step_per_size_and_the_chosen_version() {
         let version = parse_version("3.6.16").unwrap();
         let scenario = scaling_scenario(version).unwrap();
-        assert_eq!(
-            (scenario.steps.len(), scenario.cluster.version),
-            (SCALING_STEP_SIZES.len(), version)
-        );
+        assert_eq!(scenario.steps.len(), SCALING_STEP_SIZES.len());
+        assert_eq!(scenario.cluster.version, version);
     }
 }

@@ -35,18 +35,16 @@ impl ScalingCurve {
     fn benchmarks_along_curve(self) -> Vec<(f64, IdleOptions)> {
         let base =
             IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
+        let by_clusters = |clusters: usize| {
+            (clusters as f64, IdleOptions { clusters, members: 1, minutes: 10, ..base })
+        };
+        let by_members = |members: u32| (f64::from(members), IdleOptions { members, ..base });
+        let by_hours =
+            |hours: u64| (hours as f64 / 24.0, IdleOptions { minutes: hours * 60, ..base });
         match self {
-            Self::Clusters => [1, 10, 100, 1000]
-                .map(|clusters| {
-                    (clusters as f64, IdleOptions { clusters, members: 1, minutes: 10, ..base })
-                })
-                .to_vec(),
-            Self::Members => [1, 3, 5, 9]
-                .map(|members| (f64::from(members), IdleOptions { members, ..base }))
-                .to_vec(),
-            Self::Days => [1, 24, 24 * 30]
-                .map(|hours| (hours as f64 / 24.0, IdleOptions { minutes: hours * 60, ..base }))
-                .to_vec(),
+            Self::Clusters => [1, 10, 100, 1000].map(by_clusters).to_vec(),
+            Self::Members => [1, 3, 5, 9].map(by_members).to_vec(),
+            Self::Days => [1, 24, 24 * 30].map(by_hours).to_vec(),
         }
     }
 }

@@ -50,8 +50,7 @@ pub struct IdleOptions {
 
 fn parse_cluster_count(text: &str) -> Result<usize, String> {
     let number = text.parse::<usize>().map_err(|error| error.to_string())?;
-    let some = (number > 0).then_some(number);
-    some.ok_or_else(|| "at least one cluster is required".to_owned())
+    (number > 0).then_some(number).ok_or_else(|| "at least one cluster is required".to_owned())
 }
 
 impl IdleOptions {
@@ -131,12 +130,12 @@ async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) ->
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
 
-    let (before, idle_core) = (operator_calls(operator), process_cpu_time());
+    let (before, idle_core) = (CallCounts::from(operator.call_counter()), process_cpu_time());
     for minute in 0..idle.minutes {
         progress.show(&format!("idle for {minute} of {} minutes", idle.minutes));
         sleep(Duration::from_secs(60)).await;
     }
-    let (after, idled_core) = (operator_calls(operator), process_cpu_time());
+    let (after, idled_core) = (CallCounts::from(operator.call_counter()), process_cpu_time());
     let latencies = fleet.measure_edit_latencies(idle.changes).await;
     let mut latencies = latencies.unwrap_or_else(|failed| panic!("failed to {failed}"));
     latencies.sort_unstable();
@@ -152,9 +151,4 @@ async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) ->
         answers_ms: latencies.iter().map(|it| it.as_secs_f64() * 1e3).collect(),
         peak_mib: memory_mib("self", "VmHWM:").unwrap_or(f64::NAN),
     }
-}
-
-fn operator_calls(operator: &Operator) -> CallCounts {
-    let calls = operator.call_counter().counts();
-    CallCounts { kubernetes: calls.kubernetes, etcd: calls.etcd }
 }

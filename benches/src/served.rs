@@ -92,13 +92,10 @@ async fn measure_operator(
 
     // Let the OS pick a free port. It is unlikely to be taken before the operator binds it.
     let metrics = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-    let operator = KillOnDrop(
-        Command::new(&programs.operator)
-            .args(["run", "--http-address", &metrics])
-            .env("KUBECONFIG", &kubeconfig)
-            .env("RUST_LOG", "warn")
-            .spawn()?,
-    );
+    let mut command = Command::new(&programs.operator);
+    command.args(["run", "--http-address", &metrics]);
+    command.env("KUBECONFIG", &kubeconfig).env("RUST_LOG", "warn");
+    let operator = KillOnDrop(command.spawn()?);
     let process = operator.0.id().to_string();
     let fleet = Fleet::new(client, idle.clusters, idle.members).with_backups(idle.backups);
     let start = Instant::now();

@@ -85,12 +85,10 @@ fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> 
     let runs = FUZZ_RUN_COUNT as f64 * 60.0 / core.as_secs_f64();
     let of_five = all.filter(|(_, scenario)| scenario.cluster.size == 5);
     let (simulated_five, core_five) = run_scenarios(of_five.take(FUZZ_RUN_COUNT / 3));
+    let speed = simulated_five.as_secs_f64() / core_five.as_secs_f64();
+    let what = "simulated seconds per CPU second, 5 members, all faults";
     Ok(vec![
-        PerformanceTargetResult::at_least(
-            "simulated seconds per CPU second, 5 members, all faults",
-            2_000.0,
-            simulated_five.as_secs_f64() / core_five.as_secs_f64(),
-        ),
+        PerformanceTargetResult::at_least(what, 2_000.0, speed),
         PerformanceTargetResult::at_least("fault scenarios per CPU minute", 300.0, runs),
     ])
 }
@@ -116,11 +114,8 @@ fn measure_model_checker() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error
     };
     let (found, took) = measure_cpu_time(|| search(&bounds, &plan, &mut |_| {}));
     let rate = found.progress.states as f64 / took.as_secs_f64();
-    Ok(vec![PerformanceTargetResult::at_least(
-        "model checker states per CPU second",
-        1_000_000.0,
-        rate,
-    )])
+    let what = "model checker states per CPU second";
+    Ok(vec![PerformanceTargetResult::at_least(what, 1_000_000.0, rate)])
 }
 
 fn measure_idle_fleet() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {

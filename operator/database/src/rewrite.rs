@@ -120,11 +120,9 @@ pub async fn rewrite_with_replay<'a>(
         copy.live = Some((to, copy.live_versions(to).await?));
     }
     let (head, written) = copy.copy_buckets(None).await?;
-    let mut output = SnapshotOutput {
-        writer: BufWriter::with_capacity(Arc::clone(folder), file.clone(), OUTPUT_BUFFER_BYTES)
-            .with_max_concurrency(2),
-        checksum: Sha256::new(),
-    };
+    let writer = BufWriter::with_capacity(Arc::clone(folder), file.clone(), OUTPUT_BUFFER_BYTES);
+    let mut output =
+        SnapshotOutput { writer: writer.with_max_concurrency(2), checksum: Sha256::new() };
     let copied = async {
         output.write_bytes(head).await?;
         copy.copy_buckets(Some(&mut output)).await?;
@@ -137,12 +135,9 @@ pub async fn rewrite_with_replay<'a>(
         return Err(failed);
     }
     let closed = output.writer.shutdown().await;
-    closed.map_err(|error| {
-        RewriteError::Write(object_store::Error::Generic {
-            store: "folder",
-            source: Box::new(error),
-        })
-    })?;
+    let closed = closed
+        .map_err(|error| object_store::Error::Generic { store: "folder", source: Box::new(error) });
+    closed.map_err(RewriteError::Write)?;
     Ok(written)
 }
 
@@ -264,10 +259,8 @@ impl Rewriter<'_> {
 
     fn survives_compaction(&self, row: &Row) -> Result<bool, ReadError> {
         let at = Revision::from_bytes(&row.key)?;
-        let Some((_, live)) = self.live.as_ref().filter(|(compacted, _)| at.main <= *compacted)
-        else {
-            return Ok(true);
-        };
+        let live = self.live.as_ref().filter(|(compacted, _)| at.main <= *compacted);
+        let Some((_, live)) = live else { return Ok(true) };
         let last = live.get(&key_digest(&KeyAndLease::from_row(row)?));
         Ok(last.is_some_and(|(last, deleted)| *last == at || *deleted == Some(at)))
     }
@@ -335,18 +328,12 @@ impl Rewriter<'_> {
             last = self.replay_writes(later, last, pages, &mut leases).await?;
         }
         if let Some(wanted) = self.edit.to.filter(|to| *to < self.compacted || *to > last) {
-            return Err(RewriteError::NotThere {
-                wanted,
-                first: self.compacted.max(1),
-                last: if self.later.is_some() { last } else { self.last_revision().await? },
-            });
+            let last = if self.later.is_some() { last } else { self.last_revision().await? };
+            return Err(RewriteError::NotThere { wanted, first: self.compacted.max(1), last });
         }
         if let Some(begin_at) = self.edit.begin_at {
-            last = if begin_at > last {
-                begin_at
-            } else {
-                last.saturating_add(FALLBACK_REVISION_INCREASE)
-            };
+            let fallback = last.saturating_add(FALLBACK_REVISION_INCREASE);
+            last = if begin_at > last { begin_at } else { fallback };
             let (key, value) = (revision_from_main(last).to_bytes(), Bytes::new());
             pages.write_row(Row { key, value }).await?;
         }
