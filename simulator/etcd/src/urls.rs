@@ -26,13 +26,10 @@ impl Url {
         let text = text.trim();
         let rest = match text.split_once("://") {
             Some(("http" | "https", rest)) => rest,
-            Some(("unix" | "unixs", _)) => {
-                return Err(InvalidUrl(format!("not modelled: {text}")));
-            }
+            Some(("unix" | "unixs", _)) => return Err(InvalidUrl(format!("not modelled: {text}"))),
             _ => {
-                return Err(InvalidUrl(format!(
-                    "URL scheme must be http, https, unix, or unixs: {text}"
-                )));
+                let why = format!("URL scheme must be http, https, unix, or unixs: {text}");
+                return Err(InvalidUrl(why));
             }
         };
         let (address, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));

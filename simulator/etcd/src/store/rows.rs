@@ -16,8 +16,7 @@ const CORRUPTION_MARKER: [u8; 2] = [0x78, 1];
 impl Store {
     /// Returns all key versions as database rows, in revision order.
     pub(crate) fn database_rows(&self) -> impl Iterator<Item = Row> {
-        let versions = self.versions.iter();
-        versions.map(|(at, version)| self.encode_row(*at, version))
+        self.versions.iter().map(|(at, version)| self.encode_row(*at, version))
     }
 
     fn encode_row(&self, at: HistoryPosition, version: &KeyVersion) -> Row {

@@ -73,10 +73,8 @@ fn check_branch_key_conflicts(branch: &[PbTxnRequestOp]) -> Result<BranchWrites,
     for op in branch {
         if let Some(Op::RequestTxn(txn)) = &op.request {
             // Only one of the two branches runs, so they may overlap each other.
-            let (success, failure) = (
-                check_branch_key_conflicts(&txn.success)?,
-                check_branch_key_conflicts(&txn.failure)?,
-            );
+            let success = check_branch_key_conflicts(&txn.success)?;
+            let failure = check_branch_key_conflicts(&txn.failure)?;
             writes.add_puts([success.puts, failure.puts].concat())?;
             writes.deletes.extend(success.deletes.into_iter().chain(failure.deletes));
         }
@@ -319,9 +317,7 @@ mod tests {
         let put = |lease| Op::RequestPut(PbPutRequest { lease, ..PbPutRequest::default() });
         let mut nested = txn(vec![put(1)]);
         nested.failure = txn(vec![put(2)]).success;
-        assert_eq!(
-            Store::default().write().required_leases(&txn(vec![Op::RequestTxn(nested)])),
-            [1]
-        );
+        let outer = txn(vec![Op::RequestTxn(nested)]);
+        assert_eq!(Store::default().write().required_leases(&outer), [1]);
     }
 }

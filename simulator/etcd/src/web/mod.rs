@@ -19,7 +19,7 @@ use super::{
     server::Server,
     tls,
 };
-use pages::ListenPortKind;
+use pages::ListenPortKind::{self, Clients, Metrics};
 use simulator_net::{Listener, Stream};
 use sniff::{Protocol, detect_protocol};
 
@@ -27,7 +27,7 @@ pub(super) use pages::peek_http_status;
 
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {
-        let serving = serve_http1(Arc::clone(&server), stream, ListenPortKind::Metrics);
+        let serving = serve_http1(Arc::clone(&server), stream, Metrics);
         server.process().spawn(serving);
     }
 }
@@ -50,9 +50,7 @@ pub(super) async fn serve_clients(server: Arc<Server>, mut listener: Box<dyn Lis
 
 async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stream) {
     // The client may have disconnected without sending anything.
-    let Ok((protocol, stream)) = detect_protocol(stream).await else {
-        return;
-    };
+    let Ok((protocol, stream)) = detect_protocol(stream).await else { return };
     let serves = |secure| {
         server.with_member(|member| {
             let urls = &member.config().listen_client;
@@ -64,7 +62,7 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
             Ok((Protocol::Grpc, stream, name)) => {
                 serve_grpc(api.with_client_common_name(name), server, stream).await
             }
-            Ok((_, stream, _)) => serve_http1(server, stream, ListenPortKind::Clients).await,
+            Ok((_, stream, _)) => serve_http1(server, stream, Clients).await,
             Err(error) => {
                 let message = "rejected connection on client endpoint";
                 let error = error.to_string();
@@ -72,9 +70,7 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
             }
         },
         Protocol::Grpc if serves(false) => serve_grpc(api, server, stream).await,
-        Protocol::Http if serves(false) => {
-            serve_http1(server, stream, ListenPortKind::Clients).await
-        }
+        Protocol::Http if serves(false) => serve_http1(server, stream, Clients).await,
         // The client used TLS on a plaintext port, or the reverse.
         _ => {}
     }

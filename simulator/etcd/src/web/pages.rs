@@ -112,11 +112,10 @@ async fn handle_health(
     let reason = unhealthy_reason(server, query, read).await;
     let with_reason = server.with_member(|member| member.quirks().health_has_reason);
     let healthy = reason.is_none();
-    let body = match (with_reason, reason.unwrap_or_default()) {
-        (true, reason) => {
-            format!(r#"{{"health":"{healthy}","reason":{}}}"#, serde_json::Value::from(reason))
-        }
-        (false, _) => format!(r#"{{"health":"{healthy}"}}"#),
+    let reason = serde_json::Value::from(reason.unwrap_or_default());
+    let body = match with_reason {
+        true => format!(r#"{{"health":"{healthy}","reason":{}}}"#, reason),
+        false => format!(r#"{{"health":"{healthy}"}}"#),
     };
     if healthy {
         return text_response(StatusCode::OK, body);
@@ -165,11 +164,8 @@ async fn handle_readyz(
         checks.push(("linearizable_read", read));
     }
     if server.with_member(|member| member.quirks().learners_are_unready) {
-        let learner = if server.with_member(Member::is_learner) {
-            Err("not supported for learner".to_owned())
-        } else {
-            Ok(())
-        };
+        let is_learner = server.with_member(Member::is_learner);
+        let learner = if is_learner { Err("not supported for learner".to_owned()) } else { Ok(()) };
         checks.push(("non_learner", learner));
     }
     checks.retain(|(name, _)| !query.has_param_with_value("exclude", name));
@@ -177,9 +173,8 @@ async fn handle_readyz(
 }
 
 fn check_no_corrupt_alarm(server: &Arc<Server>) -> Result<(), String> {
-    let corrupt = server.with_member(|member| {
-        member.state().alarms().into_iter().any(|alarm| alarm.alarm != ALARM_NO_SPACE)
-    });
+    let alarms = server.with_member(|member| member.state().alarms());
+    let corrupt = alarms.into_iter().any(|alarm| alarm.alarm != ALARM_NO_SPACE);
     if corrupt { Err("alarm activated: CORRUPT".to_owned()) } else { Ok(()) }
 }
 
