@@ -6,14 +6,12 @@ use serde_json::Value;
 use super::metadata;
 pub use crate::compat::api_condition::*;
 
-/// Returns the object's status condition of type `kind`.
 #[must_use]
 pub fn find_condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     let mut conditions = object["status"]["conditions"].as_array()?.iter();
     conditions.find(|entry| entry["type"] == kind)
 }
 
-/// Whether the object's condition of type `kind` has status `True`.
 #[must_use]
 pub fn has_true_condition(object: &Value, kind: &str) -> bool {
     find_condition(object, kind).is_some_and(|entry| entry["status"] == "True")
@@ -22,11 +20,8 @@ pub fn has_true_condition(object: &Value, kind: &str) -> bool {
 /// Inserts or replaces a condition. Keeps its `lastTransitionTime` if the status is unchanged.
 pub fn upsert_condition(conditions: &mut Vec<Value>, mut condition: Value, now: Timestamp) {
     let known = conditions.iter_mut().find(|entry| entry["type"] == condition["type"]);
-    let since = known
-        .as_ref()
-        .filter(|entry| entry["status"] == condition["status"])
-        .map(|entry| entry["lastTransitionTime"].clone())
-        .filter(Value::is_string);
+    let unchanged = known.as_ref().filter(|entry| entry["status"] == condition["status"]);
+    let since = unchanged.map(|entry| entry["lastTransitionTime"].clone()).filter(Value::is_string);
     condition["lastTransitionTime"] = since.unwrap_or_else(|| metadata::format_time(now).into());
     match known {
         Some(entry) => *entry = condition,

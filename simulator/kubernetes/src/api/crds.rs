@@ -14,8 +14,8 @@ use serde_json::Value;
 
 pub(super) use self::conditions::{initial_crd_status, stored_versions};
 use super::{
-    ApiError, ApiResult, ApiServer, Resource, StatusCause, condition, jsonpath,
-    kinds::CRD_CLEANUP_FINALIZER, metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
+    ApiError, ApiResult, ApiServer, Resource, StatusCause, jsonpath, kinds::CRD_CLEANUP_FINALIZER,
+    metadata, resource::CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS,
 };
 use crate::object::Meta;
 
@@ -24,12 +24,8 @@ const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
 pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
-    conditions::set_condition(
-        definition,
-        "Terminating",
-        conditions::CONDITION_DELETION_PENDING,
-        now,
-    );
+    let pending = conditions::CONDITION_DELETION_PENDING;
+    conditions::set_condition(definition, "Terminating", pending, now);
     let mut held: Vec<Value> = definition.finalizers().into_iter().map(Value::from).collect();
     held.push(CRD_CLEANUP_FINALIZER.into());
     metadata::metadata_mut(definition).insert("finalizers".into(), held.into());
@@ -51,17 +47,14 @@ impl ApiServer {
         r: &Resource,
     ) -> Option<Timestamp> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id)?;
-        let established =
-            condition::find_condition(definition, "Established")?["lastTransitionTime"].as_str()?;
+        let established = definition.condition("Established")?["lastTransitionTime"].as_str()?;
         let established: Timestamp = established.parse().ok()?;
         (arrived < established + NEW_CRD_CREATE_DELAY).then_some(arrived + NEW_CRD_CREATE_DELAY)
     }
 
     pub(super) fn check_crd_not_terminating(&self, r: &Resource, name: &str) -> ApiResult<()> {
         let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
-        if definition
-            .is_some_and(|definition| condition::has_true_condition(definition, "Terminating"))
-        {
+        if definition.is_some_and(|definition| definition.condition_is_true("Terminating")) {
             let why = "create not allowed while custom resource definition is terminating";
             return Err(ApiError::forbidden(r, name, why));
         }
@@ -74,9 +67,7 @@ impl ApiServer {
         object: &Value,
         live: Option<&Value>,
     ) -> Vec<StatusCause> {
-        let Some(version) = self.registry.custom_version(r) else {
-            return Vec::new();
-        };
+        let Some(version) = self.registry.custom_version(r) else { return Vec::new() };
         let errors = version.schema.validate(object, live);
         let mut causes: Vec<StatusCause> = errors
             .iter()

@@ -70,9 +70,8 @@ pub(super) fn api_version_sort_key(version: &str) -> (u8, u64, u64) {
 pub(super) fn generate_name(base: &str, rng: &mut SmallRng) -> String {
     let mut name: String = base.chars().take(MAX_NAME_PREFIX_LENGTH).collect();
     for _ in 0..5 {
-        name.push(char::from(
-            GENERATED_NAME_ALPHABET[rng.random_range(0..GENERATED_NAME_ALPHABET.len())],
-        ));
+        let index = rng.random_range(0..GENERATED_NAME_ALPHABET.len());
+        name.push(char::from(GENERATED_NAME_ALPHABET[index]));
     }
     name
 }

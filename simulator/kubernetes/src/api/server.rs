@@ -79,9 +79,8 @@ impl ApiServer {
         let classes = system_classes().map(|class| (&PRIORITY_CLASSES, class));
         let first = namespaces.into_iter().chain([(&SERVICES, own_service)]);
         for (r, object) in first.chain(classes) {
-            server
-                .create(now, "kube-apiserver", r, object)
-                .expect("a new cluster's initial objects are valid and have unique names");
+            let created = server.create(now, "kube-apiserver", r, object);
+            created.expect("a new cluster's initial objects are valid and have unique names");
         }
         server
     }

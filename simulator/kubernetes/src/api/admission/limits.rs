@@ -40,14 +40,13 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     if limits.is_empty() && requests.is_empty() {
         return;
     }
+    let parts = [("requests", "request", &requests), ("limits", "limit", &limits)];
     let mut applied = Vec::new();
     for (list, subject) in [("containers", "container"), ("initContainers", "init container")] {
         let containers = pod["spec"].get_mut(list).and_then(Value::as_array_mut);
         for container in containers.into_iter().flatten() {
             let subject = format!("{subject} {}", container["name"].as_str().unwrap_or_default());
-            for (part, what, defaults) in
-                [("requests", "request", &requests), ("limits", "limit", &limits)]
-            {
+            for (part, what, defaults) in parts {
                 if defaults.is_empty() {
                     continue;
                 }
@@ -85,17 +84,12 @@ fn limit_range_items_of_type<'a>(
 
 impl ApiServer {
     pub(super) fn check_limit_ranges(&self, r: &Resource, object: &Value) -> ApiResult<()> {
-        let Some(check) = r.rules.limits else {
-            return Ok(());
-        };
+        let Some(check) = r.rules.limits else { return Ok(()) };
         for range in self.store.list(&LIMIT_RANGES.id, Some(object.namespace())) {
             let violations = check(range, &object["spec"]);
             if !violations.is_empty() {
-                return Err(ApiError::forbidden(
-                    r,
-                    object.name(),
-                    join_error_messages(&violations),
-                ));
+                let why = join_error_messages(&violations);
+                return Err(ApiError::forbidden(r, object.name(), why));
             }
         }
         Ok(())

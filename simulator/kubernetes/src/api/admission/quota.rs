@@ -38,9 +38,8 @@ impl ApiServer {
             return Ok(());
         }
         let mut increase = usage::object_quota_usage(r, object);
-        for (name, amount) in
-            live.map(|live| usage::object_quota_usage(r, live)).unwrap_or_default()
-        {
+        let already_used = live.map(|live| usage::object_quota_usage(r, live));
+        for (name, amount) in already_used.unwrap_or_default() {
             let known = increase.entry(name).or_default();
             *known = known.minus(amount);
         }
@@ -53,12 +52,8 @@ impl ApiServer {
             }
             charged.extend(add_to_quota_usage(quota, &increase).map_err(reject)?);
         }
-        let server = WriteContext {
-            manager: "kube-apiserver",
-            tracked: false,
-            patches: false,
-            ..writer.clone()
-        };
+        let manager = "kube-apiserver";
+        let server = WriteContext { manager, tracked: false, patches: false, ..writer.clone() };
         for quota in charged {
             self.update_object(&server, &RESOURCE_QUOTAS, "status", quota)?;
         }

@@ -13,9 +13,8 @@ pub(crate) type ResourceAmounts = BTreeMap<String, ParsedQuantity>;
 /// Parses a `ResourceList`, skipping invalid quantities.
 pub(crate) fn parse_resource_list(list: &Value) -> ResourceAmounts {
     let entries = list.as_object().into_iter().flatten();
-    entries
-        .filter_map(|(name, text)| Some((name.clone(), ParsedQuantity::parse(text.as_str()?)?)))
-        .collect()
+    let parse = |amount: &Value| ParsedQuantity::parse(amount.as_str()?);
+    entries.filter_map(|(name, amount)| Some((name.clone(), parse(amount)?))).collect()
 }
 
 /// Returns the containers of a pod spec, followed by its init containers.

@@ -111,8 +111,7 @@ impl AcceptedCrdNames {
             let resources = [&names["plural"], &names["singular"]].into_iter();
             let text = |name: &Value| name.as_str().map(str::to_owned);
             taken.resources.extend(resources.chain(short).filter_map(text));
-            let kinds = [&names["kind"], &names["listKind"]].into_iter();
-            taken.kinds.extend(kinds.filter_map(text));
+            taken.kinds.extend([&names["kind"], &names["listKind"]].into_iter().filter_map(text));
         }
         taken
     }

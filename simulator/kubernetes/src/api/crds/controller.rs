@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     api::{
-        ApiError, ApiServer, condition,
+        ApiError, ApiServer,
         custom::CustomKind,
         kinds::CRD_CLEANUP_FINALIZER,
         metadata,
@@ -45,7 +45,6 @@ impl ApiServer {
         Ok(())
     }
 
-    /// Reconciles all CRDs that are due at `now`.
     pub fn reconcile_due_crds(&mut self, now: Timestamp) {
         while let Some((name, task)) = self.crd_queue.pop_due(now) {
             let writer = WriteContext::new(task.due, "kube-apiserver");
@@ -75,8 +74,8 @@ impl ApiServer {
         if let Some(updated) = conditions::reconcile_accepted_names(&stored, in_group, writer.now) {
             self.write_crd_status(writer, updated);
             self.requeue_crd_group(writer, name);
-        } else if condition::has_true_condition(&stored, "NamesAccepted")
-            && !condition::has_true_condition(&stored, "Established")
+        } else if stored.condition_is_true("NamesAccepted")
+            && !stored.condition_is_true("Established")
         {
             let mut established = (*stored).clone();
             let state = ["True", "InitialNamesAccepted", "the initial names have been accepted"];
@@ -97,53 +96,34 @@ impl ApiServer {
 
     /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
     fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
+        let set_terminating = |crd: &mut Value, state: [&str; 3]| {
+            conditions::set_condition(crd, "Terminating", state, writer.now);
+        };
         let mut crd = stored.clone();
-        if !condition::has_true_condition(stored, "Established") {
-            conditions::set_condition(
-                &mut crd,
-                "Terminating",
-                CONDITION_NEVER_ESTABLISHED,
-                writer.now,
-            );
+        if !stored.condition_is_true("Established") {
+            set_terminating(&mut crd, CONDITION_NEVER_ESTABLISHED);
             return self.remove_cleanup_finalizer(writer, crd);
         }
         if task.deadline.is_none() {
-            conditions::set_condition(
-                &mut crd,
-                "Terminating",
-                CONDITION_DELETION_IN_PROGRESS,
-                writer.now,
-            );
+            set_terminating(&mut crd, CONDITION_DELETION_IN_PROGRESS);
             self.write_crd_status(writer, crd.clone());
             self.delete_custom_resources(writer, name);
         }
         let until = task.deadline.unwrap_or(writer.now + CRD_CLEANUP_TIMEOUT);
         if self.store.list(name, None).next().is_none() {
-            conditions::set_condition(
-                &mut crd,
-                "Terminating",
-                CONDITION_DELETION_COMPLETED,
-                writer.now,
-            );
+            set_terminating(&mut crd, CONDITION_DELETION_COMPLETED);
             self.remove_cleanup_finalizer(writer, crd);
         } else if writer.now < until {
             self.crd_queue.requeue_cleanup(name, writer.now + CRD_CLEANUP_POLL_INTERVAL, until);
         } else {
-            conditions::set_condition(
-                &mut crd,
-                "Terminating",
-                CONDITION_DELETION_UNCONFIRMED,
-                writer.now,
-            );
+            set_terminating(&mut crd, CONDITION_DELETION_UNCONFIRMED);
             self.write_crd_status(writer, crd);
         }
     }
 
     fn delete_custom_resources(&mut self, writer: &WriteContext, definition: &str) {
         let kind = self.registry.custom_kind(definition);
-        let Some(kind) = kind.and_then(CustomKind::storage_version) else {
-            return;
-        };
+        let Some(kind) = kind.and_then(CustomKind::storage_version) else { return };
         let r = Arc::clone(&kind.resource);
         for object in self.list(&r, None) {
             let place = (object.namespace(), object.name());

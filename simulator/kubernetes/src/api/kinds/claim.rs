@@ -63,12 +63,11 @@ fn admit_pvc(api: &mut ApiServer, claim: &mut Value) -> ApiResult<()> {
     let spec = ensure_object(&mut claim["spec"]);
     if !spec.contains_key("storageClassName") {
         let classes = api.store.list(&STORAGE_CLASSES.id, None);
-        let default = classes
-            .filter(|class| storage_class::is_default_storage_class(class))
-            // The newest default class wins; ties are broken by name.
-            .max_by_key(|class| {
-                (class.text("/metadata/creationTimestamp"), std::cmp::Reverse(class.name()))
-            });
+        let defaults = classes.filter(|class| storage_class::is_default_storage_class(class));
+        // The newest default class wins; ties are broken by name.
+        let default = defaults.max_by_key(|class| {
+            (class.text("/metadata/creationTimestamp"), std::cmp::Reverse(class.name()))
+        });
         if let Some(class) = default {
             spec.insert("storageClassName".to_owned(), class.name().into());
         }

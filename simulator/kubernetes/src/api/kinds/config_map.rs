@@ -36,10 +36,7 @@ fn validate(map: &Value) -> Vec<StatusCause> {
     }
     data::check_data_keys(map, "binaryData", &mut causes);
     let texts = data::string_values(&map["data"]).map(str::len).sum::<usize>();
-    data::check_total_data_size(
-        texts + data::base64_decoded_size(&map["binaryData"]),
-        "[]",
-        &mut causes,
-    );
+    let binaries = data::base64_decoded_size(&map["binaryData"]);
+    data::check_total_data_size(texts + binaries, "[]", &mut causes);
     causes
 }

@@ -92,9 +92,8 @@ fn check_crd_names(given: &Value, causes: &mut Vec<StatusCause>) {
         let error = names::check_dns_1035_label(&plain).filter(|_| !name.is_empty());
         let hint = if cased { "may have mixed case, but should otherwise match: " } else { "" };
         let at = format!("spec.names.{at}");
-        causes.extend(
-            error.map(|why| StatusCause::invalid_string_value(at, name, format!("{hint}{why}"))),
-        );
+        let why = error.map(|why| format!("{hint}{why}"));
+        causes.extend(why.map(|why| StatusCause::invalid_string_value(at, name, why)));
     };
     check("plural".to_owned(), &given["plural"], false);
     check("singular".to_owned(), &given["singular"], false);

@@ -28,10 +28,8 @@ pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&Kind {
 fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     let ports: Vec<String> =
         array_items(&slice["ports"]).map(|port| port["port"].to_string()).collect();
-    let addresses: Vec<String> = array_items(&slice["endpoints"])
-        .flat_map(|endpoint| array_items(&endpoint["addresses"]))
-        .map(|address| non_empty_str_or(address, "").to_owned())
-        .collect();
+    let addresses = array_items(&slice["endpoints"]).flat_map(|it| array_items(&it["addresses"]));
+    let addresses: Vec<String> = addresses.map(|it| non_empty_str_or(it, "").to_owned()).collect();
     vec![
         slice.name().into(),
         non_empty_str_or(&slice["addressType"], "").into(),

@@ -5,7 +5,7 @@
 use std::borrow::Cow::Borrowed;
 
 use jiff::Timestamp;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{Kind, age, ensure_object, kind::ApiGroupConversion, non_empty_str_or};
 use crate::{
@@ -111,17 +111,11 @@ fn convert_to_events_v1(event: &mut Value) {
 }
 
 fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
-    let Some(fields) = object.as_object_mut() else {
-        return;
-    };
-    let renamed: Map<String, Value> = std::mem::take(fields)
-        .into_iter()
-        .map(|(name, value)| match names.iter().find(|(from, _)| *from == name) {
-            Some((_, to)) => ((*to).to_owned(), value),
-            None => (name, value),
-        })
-        .collect();
-    *fields = renamed;
+    let Some(fields) = object.as_object_mut() else { return };
+    for (name, value) in std::mem::take(fields) {
+        let renamed = names.iter().find(|(from, _)| *from == name);
+        fields.insert(renamed.map_or(name, |(_, to)| (*to).to_owned()), value);
+    }
 }
 
 /// Adds the fields of `shown` that `event` lacks, to mimic Go, which serializes some fields even when empty.
@@ -145,11 +139,8 @@ fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
     let (own, theirs) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
     let fits = if theirs.is_empty() { own == "default" || core } else { own == theirs };
     if !fits {
-        causes.push(StatusCause::invalid_string_value(
-            at,
-            theirs,
-            "does not match event.namespace",
-        ));
+        let why = "does not match event.namespace";
+        causes.push(StatusCause::invalid_string_value(at, theirs, why));
     }
     if !core || !event["eventTime"].is_null() {
         let controller = if core { "reportingComponent" } else { "reportingController" };

@@ -20,10 +20,7 @@ pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&Kind {
 /// from `default` or `min`.
 fn set_defaults(range: &mut Value) {
     let limits = range["spec"]["limits"].as_array_mut();
-    for limit in limits.into_iter().flatten() {
-        if limit["type"] != "Container" {
-            continue;
-        }
+    for limit in limits.into_iter().flatten().filter(|limit| limit["type"] == "Container") {
         for (field, from) in
             [("default", "max"), ("defaultRequest", "default"), ("defaultRequest", "min")]
         {

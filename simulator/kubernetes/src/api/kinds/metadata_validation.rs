@@ -158,10 +158,8 @@ mod tests {
             "finalizers": ["foo"], "labels": {"a b": "c", "d": "e f"},
             "ownerReferences": [{"kind": "x"}],
         }});
-        let messages: Vec<String> = validate(&CONFIG_MAPS, &object)
-            .iter()
-            .map(|cause| format!("{}: {}", cause.field, cause.message))
-            .collect();
+        let describe = |cause: &StatusCause| format!("{}: {}", cause.field, cause.message);
+        let messages: Vec<String> = validate(&CONFIG_MAPS, &object).iter().map(describe).collect();
         assert_eq!(
             messages,
             [

@@ -30,8 +30,7 @@ fn set_defaults(policy: &mut Value) {
         spec["policyTypes"] = json!(both[..=usize::from(sends)]);
     }
     for direction in ["ingress", "egress"] {
-        let rules = spec.get_mut(direction).and_then(Value::as_array_mut);
-        let rules = rules.into_iter().flatten();
+        let rules = spec.get_mut(direction).and_then(Value::as_array_mut).into_iter().flatten();
         let ports = rules.filter_map(|rule| rule.get_mut("ports")?.as_array_mut());
         for port in ports.flatten().filter_map(Value::as_object_mut) {
             set_if_empty(port, "protocol", "TCP");

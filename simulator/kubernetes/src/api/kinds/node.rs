@@ -51,9 +51,7 @@ fn table_cells(now: Timestamp, node: &Value) -> Vec<Value> {
         labels.into_iter().flatten().filter_map(|(label, _)| label.strip_prefix(ROLE_LABEL_PREFIX));
     let address = |kind: &str| {
         let found = array_items(&status["addresses"]).find(|address| address["type"] == kind);
-        Value::from(
-            found.map_or("<none>", |address| non_empty_str_or(&address["address"], "<none>")),
-        )
+        Value::from(found.map_or("<none>", |it| non_empty_str_or(&it["address"], "<none>")))
     };
     vec![
         node.name().into(),

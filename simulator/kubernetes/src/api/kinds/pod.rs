@@ -91,8 +91,7 @@ fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
         );
         return Err(ApiError::forbidden(&PODS, &name, why));
     };
-    let own = spec.get("automountServiceAccountToken");
-    let own = own.and_then(Value::as_bool);
+    let own = spec.get("automountServiceAccountToken").and_then(Value::as_bool);
     let of_account = || found["automountServiceAccountToken"].as_bool();
     if own.or_else(of_account).unwrap_or(true) {
         token::mount_token_volume(spec, &mut api.rng);
@@ -106,9 +105,7 @@ fn admit_pod(api: &mut ApiServer, pod: &mut Value) -> ApiResult<()> {
 /// Adds the default tolerations for not-ready and unreachable nodes, unless the pod already tolerates those taints.
 fn add_default_tolerations(spec: &mut Map<String, Value>) {
     let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
-    let Value::Array(tolerations) = tolerations else {
-        return;
-    };
+    let Value::Array(tolerations) = tolerations else { return };
     for key in NODE_FAILURE_TAINTS {
         if !tolerations.iter().any(|toleration| tolerates_taint(toleration, key)) {
             tolerations.push(json!({

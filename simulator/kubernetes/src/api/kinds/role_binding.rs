@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, ensure_object, non_empty_str_or, object_field_mut,
-    objects_in_list_field_mut, set_if_empty,
+    Kind, age, array_items, ensure_object, object_field_mut, objects_in_list_field_mut,
+    set_if_empty,
 };
 use crate::{
     api::{Resource, names},
@@ -59,21 +59,16 @@ fn set_defaults(binding: &mut Value) {
 fn table_cells(now: Timestamp, binding: &Value) -> Vec<Value> {
     let role = &binding["roleRef"];
     let subjects = |kind: &str| {
-        let named: Vec<String> = array_items(&binding["subjects"])
-            .filter(|subject| subject["kind"] == kind)
-            .map(|subject| match (kind, subject["namespace"].as_str()) {
-                ("ServiceAccount", Some(space)) => {
-                    format!("{space}/{}", non_empty_str_or(&subject["name"], ""))
-                }
-                _ => non_empty_str_or(&subject["name"], "").to_owned(),
-            })
-            .collect();
-        Value::from(named.join(", "))
+        let chosen = array_items(&binding["subjects"]).filter(|subject| subject["kind"] == kind);
+        let names = chosen.map(|subject| match (kind, subject["namespace"].as_str()) {
+            ("ServiceAccount", Some(space)) => format!("{space}/{}", subject.text("/name")),
+            _ => subject.text("/name").to_owned(),
+        });
+        Value::from(names.collect::<Vec<_>>().join(", "))
     };
     vec![
         binding.name().into(),
-        format!("{}/{}", non_empty_str_or(&role["kind"], ""), non_empty_str_or(&role["name"], ""))
-            .into(),
+        format!("{}/{}", role.text("/kind"), role.text("/name")).into(),
         age::age_cell(now, binding),
         subjects("User"),
         subjects("Group"),

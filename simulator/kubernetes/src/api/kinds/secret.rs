@@ -76,9 +76,7 @@ fn check_required_keys(secret: &Value) -> Vec<StatusCause> {
 /// Checks that the registry credentials under `key` exist and are a JSON object.
 fn check_docker_config(secret: &Value, key: &str) -> Vec<StatusCause> {
     let at = format!("data[{key}]");
-    let Some(config) = secret["data"].get(key) else {
-        return vec![StatusCause::required(at, "")];
-    };
+    let Some(config) = secret["data"].get(key) else { return vec![StatusCause::required(at, "")] };
     let config: Result<Option<Map<String, Value>>, _> =
         serde_json::from_slice(&data::decode_base64(config).unwrap_or_default());
     let cause = |why| StatusCause::invalid(at, "\"<secret contents redacted>\"", why);

@@ -166,10 +166,8 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     spec.entry("ipFamilies").or_insert(families);
     spec.entry("ipFamilyPolicy").or_insert_with(|| policy.into());
     if ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind) {
-        let mut taken: BTreeSet<i64> = others()
-            .flat_map(|other| array_items(&other["spec"]["ports"]))
-            .filter_map(|port| port["nodePort"].as_i64())
-            .collect();
+        let ports = others().flat_map(|other| array_items(&other["spec"]["ports"]));
+        let mut taken: BTreeSet<i64> = ports.filter_map(|port| port["nodePort"].as_i64()).collect();
         for port in objects_in_list_field_mut(spec, "ports") {
             if port.get("nodePort").is_none_or(|number| *number == 0) {
                 let number = pick_free_node_port(&mut api.rng, &taken);
@@ -237,13 +235,8 @@ fn validate(service: &Value) -> Vec<StatusCause> {
             causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
         }
     }
-    let affinities = ["ClientIP", "None"];
-    check_value_is_one_of(
-        &spec["sessionAffinity"],
-        "spec.sessionAffinity",
-        &affinities,
-        &mut causes,
-    );
+    let (affinity, affinities) = (&spec["sessionAffinity"], ["ClientIP", "None"]);
+    check_value_is_one_of(affinity, "spec.sessionAffinity", &affinities, &mut causes);
     check_value_is_one_of(&spec["type"], "spec.type", &SERVICE_TYPES, &mut causes);
     if kind == "ExternalName" && spec["externalName"].as_str().is_none_or(str::is_empty) {
         causes.push(StatusCause::required("spec.externalName", ""));
@@ -291,25 +284,23 @@ fn quota_usage(service: &Value) -> ResourceAmounts {
 fn table_cells(now: Timestamp, service: &Value) -> Vec<Value> {
     let spec = &service["spec"];
     let kind = non_empty_str_or(&spec["type"], "ClusterIP");
-    let ports: Vec<String> = array_items(&spec["ports"])
-        .map(|port| {
-            let number = &port["port"];
-            let protocol = non_empty_str_or(&port["protocol"], "TCP");
-            match port["nodePort"].as_i64().filter(|node_port| *node_port > 0) {
-                Some(node_port) => format!("{number}:{node_port}/{protocol}"),
-                None => format!("{number}/{protocol}"),
-            }
-        })
-        .collect();
+    let format_port = |port: &Value| {
+        let number = &port["port"];
+        let protocol = non_empty_str_or(&port["protocol"], "TCP");
+        match port["nodePort"].as_i64().filter(|node_port| *node_port > 0) {
+            Some(node_port) => format!("{number}:{node_port}/{protocol}"),
+            None => format!("{number}/{protocol}"),
+        }
+    };
+    let ports: Vec<String> = array_items(&spec["ports"]).map(format_port).collect();
     let given =
         join_with_commas_or(array_items(&spec["externalIPs"]).filter_map(Value::as_str), "");
     let external = match (kind, given.as_str()) {
         ("ExternalName", _) => non_empty_str_or(&spec["externalName"], "<none>").to_owned(),
-        ("LoadBalancer", "") => join_with_commas_or(
-            array_items(&service["status"]["loadBalancer"]["ingress"])
-                .filter_map(|ingress| ingress["ip"].as_str()),
-            "<pending>",
-        ),
+        ("LoadBalancer", "") => {
+            let ingresses = array_items(&service["status"]["loadBalancer"]["ingress"]);
+            join_with_commas_or(ingresses.filter_map(|it| it["ip"].as_str()), "<pending>")
+        }
         (_, "") => "<none>".to_owned(),
         (_, given) => given.to_owned(),
     };
@@ -342,10 +333,9 @@ mod tests {
             service["spec"].take()
         };
         let ports = &live["spec"]["ports"];
-        assert_eq!(
-            changed_to("NodePort"),
-            json!({"type": "NodePort", "externalTrafficPolicy": "Cluster", "ports": ports})
-        );
+        let expected =
+            json!({"type": "NodePort", "externalTrafficPolicy": "Cluster", "ports": ports});
+        assert_eq!(changed_to("NodePort"), expected);
         assert_eq!(changed_to("ClusterIP"), json!({"type": "ClusterIP", "ports": [{"port": 80}]}));
     }
 }

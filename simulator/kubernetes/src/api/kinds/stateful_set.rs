@@ -155,9 +155,8 @@ fn validate_status(status: &Value) -> Vec<StatusCause> {
 /// template. Removes `hostname` and `subdomain`, because the StatefulSet controller overwrites them.
 fn spec_for_template_validation(spec: &Value) -> Value {
     let mut spec = spec.clone();
-    let claims: Vec<Value> = array_items(&spec["volumeClaimTemplates"])
-        .map(|claim| claim["metadata"]["name"].clone())
-        .collect();
+    let templates = array_items(&spec["volumeClaimTemplates"]);
+    let claims: Vec<Value> = templates.map(|claim| claim["metadata"]["name"].clone()).collect();
     let template = ensure_object(&mut spec["template"]["spec"]);
     template.remove("hostname");
     template.remove("subdomain");

@@ -41,12 +41,11 @@ pub(super) fn stateful_set_warnings(set: &Value) -> Vec<String> {
 }
 
 pub(super) fn claim_warnings(spec: &Value, at: &str) -> Vec<String> {
-    let parts = ["requests", "limits"].into_iter();
-    let warnings = parts.filter_map(|part| {
+    let warning = |part: &str| {
         let at = format!("{at}.resources.{part}[storage]");
         fractional_bytes_warning(&spec["resources"][part]["storage"], &at)
-    });
-    warnings.collect()
+    };
+    ["requests", "limits"].into_iter().filter_map(warning).collect()
 }
 
 fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
@@ -59,8 +58,7 @@ fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
 
 /// Returns the init containers and then the regular containers, each with its field path.
 fn containers_with_paths<'a>(spec: &'a Value, at: &str) -> Vec<(String, &'a Value)> {
-    let lists = ["initContainers", "containers"].into_iter();
-    let all = lists.flat_map(|list| {
+    let all = ["initContainers", "containers"].into_iter().flat_map(|list| {
         let found = array_items(&spec[list]).enumerate();
         found.map(move |(index, container)| (format!("{at}.{list}[{index}]"), container))
     });
@@ -115,8 +113,7 @@ fn duplicate_port_warnings(containers: &[(String, &Value)]) -> Vec<String> {
         for (index, port) in array_items(&container["ports"]).enumerate() {
             let at = format!("{at}.ports[{index}]");
             let protocol = port["protocol"].as_str().unwrap_or("TCP");
-            let same = known.entry(format!("{}/{protocol}", port["containerPort"]));
-            let same = same.or_default();
+            let same = known.entry(format!("{}/{protocol}", port["containerPort"])).or_default();
             for (other, before) in same.iter() {
                 let host = |port: &Value| port["hostPort"].as_i64().unwrap_or(0);
                 let ip = |port: &Value| port["hostIP"].as_str().unwrap_or_default().to_owned();

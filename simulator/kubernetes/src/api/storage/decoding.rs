@@ -37,8 +37,7 @@ impl ApiServer {
         };
         let unknown = decoded.map_err(|error| decoding_failed_error(r, &error.to_string()))?;
         let below_unknown = |path: &str| {
-            let mut rests =
-                unknown.iter().filter_map(|unknown| path.strip_prefix(unknown.as_str()));
+            let mut rests = unknown.iter().filter_map(|parent| path.strip_prefix(parent.as_str()));
             rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
         };
         let duplicates = writer.duplicates.iter().filter(|path| !below_unknown(path));

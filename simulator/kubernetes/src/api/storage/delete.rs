@@ -123,9 +123,7 @@ pub(crate) fn check_preconditions(
 /// Replaces the object's `foregroundDeletion` and `orphan` finalizers with the one that `propagation` needs, if any.
 /// Does nothing if `propagation` is `None`.
 fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation>) {
-    let Some(propagation) = propagation else {
-        return;
-    };
+    let Some(propagation) = propagation else { return };
     let mut kept = object.finalizers();
     kept.retain(|finalizer| ![FOREGROUND_FINALIZER, ORPHAN_FINALIZER].contains(finalizer));
     match propagation {
@@ -164,9 +162,7 @@ fn shorten_grace_period(now: Timestamp, object: &mut Value, requested: Option<i6
     let given = metadata["deletionGracePeriodSeconds"].as_i64();
     let end = metadata["deletionTimestamp"].as_str();
     let end = end.and_then(|end| end.parse::<Timestamp>().ok());
-    let (Some(given), Some(requested), Some(end)) = (given, requested, end) else {
-        return;
-    };
+    let (Some(given), Some(requested), Some(end)) = (given, requested, end) else { return };
     let mut requested = if requested < 0 { 1 } else { requested };
     if requested >= given {
         return;

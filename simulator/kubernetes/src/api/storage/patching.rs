@@ -10,7 +10,7 @@ use crate::{
         ApiError, ApiResult, ApiServer, Resource, resource::is_built_in,
         wire::json::go_json_type_name,
     },
-    schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema},
+    schema::{self, ApplyError, Conflict, Manager, PatchError, TypeSchema, strategic_merge_patch},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,9 +96,7 @@ impl ApiServer {
         }
         let patched = match kind {
             PatchKind::Json => schema::json_patch(live, patch),
-            PatchKind::Strategic => {
-                schema::strategic_merge_patch(live, patch, &self.type_schema(r))
-            }
+            PatchKind::Strategic => strategic_merge_patch(live, patch, &self.type_schema(r)),
             PatchKind::Merge | PatchKind::Apply => Ok(schema::merge_patch(live, patch)),
         };
         patched.map_err(|error| match error {

@@ -178,9 +178,7 @@ impl Store {
     fn expire_events(&mut self, now: Timestamp) {
         let old = |change: &Arc<HistoryEntry>| now.duration_since(change.at) >= EVENT_TTL;
         while self.events.front().is_some_and(old) {
-            let Some(written) = self.events.pop_front() else {
-                return;
-            };
+            let Some(written) = self.events.pop_front() else { return };
             let stored = self.get(&written.resource, &written.namespace, &written.name);
             // An Event that has been rewritten since has a later entry in the queue.
             if stored.is_some_and(|stored| Arc::ptr_eq(stored, &written.object)) {
@@ -239,10 +237,8 @@ impl Store {
         namespace: Option<&str>,
         revision: u64,
     ) -> Option<Vec<Arc<Value>>> {
-        let mut objects: BTreeMap<(String, String), Arc<Value>> = self
-            .list(resource, namespace)
-            .map(|object| (object_key(object), Arc::clone(object)))
-            .collect();
+        let keyed = self.list(resource, namespace).map(|it| (object_key(it), Arc::clone(it)));
+        let mut objects: BTreeMap<(String, String), Arc<Value>> = keyed.collect();
         let undone: Vec<&Arc<HistoryEntry>> = self.changes_since(revision)?.collect();
         for change in undone.into_iter().rev() {
             let elsewhere = namespace.is_some_and(|only| only != change.namespace);

@@ -94,7 +94,6 @@ impl ApiServer {
         conversion::to_storage_version(r, &self.registry.storage_version(r), object)
     }
 
-    /// Stores the object, unless this is a dry run.
     pub(crate) fn store_unless_dry_run(
         &mut self,
         writer: &WriteContext,

@@ -85,9 +85,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn decode_list(&mut self, value: &mut Value, item: &'a GoType, of: &GoType) -> DecodeResult {
-        let Value::Array(items) = value else {
-            return Err(self.type_error(value, of));
-        };
+        let Value::Array(items) = value else { return Err(self.type_error(value, of)) };
         for (index, value) in items.iter_mut().enumerate() {
             self.path.push(PathSegment::Index(index));
             if value.is_null() {
@@ -101,9 +99,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn decode_map(&mut self, value: &mut Value, item: &'a GoType, of: &GoType) -> DecodeResult {
-        let Value::Object(entries) = value else {
-            return Err(self.type_error(value, of));
-        };
+        let Value::Object(entries) = value else { return Err(self.type_error(value, of)) };
         for (key, value) in entries.iter_mut() {
             self.path.push(PathSegment::Key(key.clone()));
             if value.is_null() {
@@ -119,12 +115,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn decode_struct(&mut self, value: &mut Value, name: &str, of: &GoType) -> DecodeResult {
-        let Some(known) = self.types.get(name) else {
-            return Ok(());
-        };
-        let Value::Object(fields) = value else {
-            return Err(self.type_error(value, of));
-        };
+        let Some(known) = self.types.get(name) else { return Ok(()) };
+        let Value::Object(fields) = value else { return Err(self.type_error(value, of)) };
         let outer = std::mem::replace(&mut self.holder, &known.name);
         let mut dropped = Vec::new();
         for (name, value) in fields.iter_mut() {
@@ -184,11 +176,10 @@ impl<'a> Decoder<'a> {
         for part in &self.path {
             match part {
                 PathSegment::Index(index) => text.push_str(&format!("[{index}]")),
-                PathSegment::Key(name) | PathSegment::Field(name) if text.is_empty() => {
-                    text.push_str(name)
-                }
                 PathSegment::Key(name) | PathSegment::Field(name) => {
-                    text.push('.');
+                    if !text.is_empty() {
+                        text.push('.');
+                    }
                     text.push_str(name);
                 }
             }
@@ -281,8 +272,7 @@ mod tests {
         let version = object["apiVersion"].as_str().unwrap().to_owned();
         let kind = object["kind"].as_str().unwrap().to_owned();
         let of = TypeTable::built_in().type_of_kind(&version, &kind).unwrap();
-        let unknown =
-            normalize_as_go_type(&mut object, of).map_err(|mismatch| mismatch.to_string())?;
+        let unknown = normalize_as_go_type(&mut object, of).map_err(|error| error.to_string())?;
         Ok((object, unknown))
     }
 
@@ -292,11 +282,11 @@ mod tests {
 
     #[test]
     fn unknown_fields_are_dropped_and_named() {
-        let (object, unknown) = decode_object(stateful_set(json!({
+        let spec = json!({
             "replicas": 1, "foo": 1,
             "template": {"spec": {"containers": [{"name": "a", "imagee": "x"}]}},
-        })))
-        .unwrap();
+        });
+        let (object, unknown) = decode_object(stateful_set(spec)).unwrap();
         assert_eq!(unknown, ["spec.foo", "spec.template.spec.containers[0].imagee"]);
         assert_eq!(object["spec"]["template"]["spec"]["containers"], json!([{"name": "a"}]));
         assert_eq!(object["spec"].get("foo"), None);

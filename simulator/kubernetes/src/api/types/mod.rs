@@ -84,15 +84,13 @@ impl TypeTable {
         let mut types = Self::default();
         for (name, schema) in &recorded_schemas().definitions {
             if let Some(properties) = schema["properties"].as_object() {
-                types
-                    .structs
-                    .insert(name.as_str().into(), go_struct_from_schema(name, schema, properties));
+                let go_struct = go_struct_from_schema(name, schema, properties);
+                types.structs.insert(name.as_str().into(), go_struct);
             }
         }
         let kinds = recorded_schemas().kinds.iter();
-        types.roots = kinds
-            .map(|(kind, name)| (kind.clone(), GoType::Struct(name.as_str().into())))
-            .collect();
+        let roots = kinds.map(|(kind, name)| (kind.clone(), GoType::Struct(name.as_str().into())));
+        types.roots = roots.collect();
         types
     }
 }

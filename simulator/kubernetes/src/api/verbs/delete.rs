@@ -130,12 +130,9 @@ fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOption
         uid: text(&given["preconditions"]["uid"]),
         resource_version: text(&given["preconditions"]["resourceVersion"]),
     };
-    let dry_run = given["dryRun"].as_array().is_some_and(|dry| !dry.is_empty());
-    Ok(ParsedDeleteOptions {
-        options,
-        dry_run: dry_run || query.is_dry_run("DeleteOptions")?,
-        accepted_only: orphan == Some(false),
-    })
+    let dry_run_in_body = given["dryRun"].as_array().is_some_and(|dry| !dry.is_empty());
+    let dry_run = dry_run_in_body || query.is_dry_run("DeleteOptions")?;
+    Ok(ParsedDeleteOptions { options, dry_run, accepted_only: orphan == Some(false) })
 }
 
 fn success_status(r: &Resource, object: &Value) -> Value {

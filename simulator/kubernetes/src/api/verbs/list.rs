@@ -63,8 +63,7 @@ impl ApiServer {
         let passed = |object: &Arc<Value>| {
             resume.as_ref().is_some_and(|resume| object_key(object) <= resume.after)
         };
-        let remaining = objects.into_iter().filter(|object| !passed(object));
-        let remaining: Vec<Arc<Value>> = remaining.collect();
+        let remaining: Vec<_> = objects.into_iter().filter(|object| !passed(object)).collect();
         let chosen = remaining.iter().filter(|object| selector.matches(object));
         let mut objects: Vec<Arc<Value>> = chosen.cloned().collect();
         // A list served from the watch cache (`resourceVersion=0`) ignores `limit`.
@@ -96,13 +95,12 @@ impl ApiServer {
     ) -> ApiResult<(u64, Vec<Arc<Value>>)> {
         let current = self.store.revision();
         let requested = query.resource_version()?.unwrap_or(0);
+        let exact = || self.objects_at_revision(r, namespace, requested, false);
         match query.get("resourceVersionMatch") {
-            Some("Exact") => {
-                Ok((requested, self.objects_at_revision(r, namespace, requested, false)?))
-            }
+            Some("Exact") => Ok((requested, exact()?)),
             // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
             None if requested > 0 && query.get_integer("limit")?.is_some_and(|limit| limit > 0) => {
-                Ok((requested, self.objects_at_revision(r, namespace, requested, false)?))
+                Ok((requested, exact()?))
             }
             _ if requested > current => Err(revision_too_large_error(requested, current)),
             _ => Ok((current, self.store.list(&r.id, namespace).cloned().collect())),

@@ -63,11 +63,9 @@ impl ApiServer {
         let renderer = self.renderer(call, &target.r)?;
         let selector = self.parse_selector(&call.query, target)?;
         let (start, cursor) = self.watch_start_position(&call.query)?;
-        let requested = call.query.get_integer("timeoutSeconds")?;
-        let timeout = match requested.filter(|seconds| *seconds > 0) {
-            Some(seconds) => seconds,
-            None => self.rng.random_range(DEFAULT_WATCH_TIMEOUT_SECS),
-        };
+        let requested = call.query.get_integer("timeoutSeconds")?.filter(|seconds| *seconds > 0);
+        let timeout =
+            requested.unwrap_or_else(|| self.rng.random_range(DEFAULT_WATCH_TIMEOUT_SECS));
         let watch = Watch {
             resource: Arc::clone(&target.r),
             custom: !is_built_in(&target.r),
@@ -87,17 +85,16 @@ impl ApiServer {
     }
 
     fn watch_start_position(&self, query: &Query) -> ApiResult<(InitialEventsMode, u64)> {
+        use InitialEventsMode::{Changes, State};
         let requested = query.resource_version().map_err(into_internal_error)?;
         list_options::check_watch_options(query)?;
         let requested = requested.unwrap_or(0);
         let current = self.store.revision();
         Ok(match query.contains("sendInitialEvents") {
-            true if query.is_flag_true("sendInitialEvents") => {
-                (InitialEventsMode::State, requested)
-            }
-            true if requested == 0 => (InitialEventsMode::Changes, current),
-            false if requested == 0 => (InitialEventsMode::State, current),
-            _ => (InitialEventsMode::Changes, requested),
+            true if query.is_flag_true("sendInitialEvents") => (State, requested),
+            true if requested == 0 => (Changes, current),
+            false if requested == 0 => (State, current),
+            _ => (Changes, requested),
         })
     }
 

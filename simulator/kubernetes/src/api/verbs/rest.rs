@@ -137,17 +137,13 @@ impl ApiServer {
             return Err(ApiError::too_large(MAX_BODY_BYTES));
         }
         if let Some(reply) = self.handle_non_resource_url(call, path)? {
-            self.count_request(
-                call.client_name(),
-                format!("get {}", first_three_path_segments(path)),
-            );
+            let action = format!("get {}", first_three_path_segments(path));
+            self.count_request(call.client_name(), action);
             return Ok(ApiResponse::Reply(reply));
         }
         if let Some(reply) = self.handle_review(call, path)? {
-            self.count_request(
-                call.client_name(),
-                format!("create {}", first_three_path_segments(path)),
-            );
+            let action = format!("create {}", first_three_path_segments(path));
+            self.count_request(call.client_name(), action);
             return Ok(ApiResponse::Reply(reply));
         }
         let target = self.parse_resource_path(path)?;
@@ -251,10 +247,8 @@ impl ApiServer {
 /// Returns a copy of `request` with its protobuf body converted to JSON, or `None` if the request is a patch or has no
 /// valid protobuf body. An invalid body is reported later by the handler, whose error names the expected kind.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
-    let content_type = request.headers().get(CONTENT_TYPE);
-    let is_protobuf = content_type
-        .and_then(|value| value.to_str().ok())
-        .is_some_and(|value| value.split(';').next() == Some(protobuf::K8S_PROTOBUF_MEDIA_TYPE));
+    let content_type = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
+    let is_protobuf = content_type.split(';').next() == Some(protobuf::K8S_PROTOBUF_MEDIA_TYPE);
     if !is_protobuf || request.method() == Method::PATCH || request.body().is_empty() {
         return None;
     }
@@ -295,8 +289,7 @@ fn has_subresource(r: &Resource, subresource: &str) -> ApiResult<bool> {
 }
 
 fn first_three_path_segments(path: &str) -> String {
-    let segments: Vec<&str> = path.split('/').take(4).collect();
-    segments.join("/")
+    path.split('/').take(4).collect::<Vec<_>>().join("/")
 }
 
 impl ResourcePath {

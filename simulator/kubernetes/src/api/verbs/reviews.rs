@@ -70,10 +70,8 @@ mod tests {
         let before = api.revision();
         let review =
             json!({"spec": {"resourceAttributes": {"verb": "delete", "resource": "pods"}}});
-        let request: Request =
-            http::Request::post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews")
-                .body(review.to_string().into())
-                .expect("a valid request");
+        let post = http::Request::post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews");
+        let request: Request = post.body(review.to_string().into()).expect("a valid request");
         let ApiResponse::Reply(reply) = api.handle(Timestamp::UNIX_EPOCH, &request) else {
             panic!("expected a complete reply, not a watch");
         };

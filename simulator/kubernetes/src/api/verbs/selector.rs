@@ -65,13 +65,11 @@ fn parse_label_selector(text: &str) -> ApiResult<Vec<Value>> {
     }
     let parts = split_outside_parentheses(text);
     let last = parts.len() - 1;
-    let parts = parts.into_iter().enumerate();
-    parts
-        .map(|(index, part)| match part.trim() {
-            "" => Err(empty_requirement_error(index, last)),
-            part => parse_requirement(part),
-        })
-        .collect()
+    let parse = |(index, part): (usize, &str)| match part.trim() {
+        "" => Err(empty_requirement_error(index, last)),
+        part => parse_requirement(part),
+    };
+    parts.into_iter().enumerate().map(parse).collect()
 }
 
 fn empty_requirement_error(index: usize, last: usize) -> ApiError {
@@ -107,11 +105,10 @@ fn parse_requirement(text: &str) -> ApiResult<Value> {
         return expression(key, "DoesNotExist", &[]);
     }
     if let Some((key, set)) = text.split_once('(') {
-        let values =
-            set.trim_end().strip_suffix(')').ok_or_else(|| requirement_parse_error(text))?;
+        let malformed = || requirement_parse_error(text);
+        let values = set.trim_end().strip_suffix(')').ok_or_else(malformed)?;
         let values: Vec<&str> = values.split(',').map(str::trim).collect();
-        let (key, operator) =
-            key.trim().split_once(' ').ok_or_else(|| requirement_parse_error(text))?;
+        let (key, operator) = key.trim().split_once(' ').ok_or_else(malformed)?;
         return match operator.trim() {
             "in" => expression(key, "In", &values),
             "notin" => expression(key, "NotIn", &values),

@@ -66,10 +66,8 @@ impl ApiServer {
             let written = self.create_object(&writer, &target.r, object)?;
             return self.response_for_write(call, &target.r, 201, written);
         }
-        if exists
-            && !target.r.unconditional_update
-            && requested_resource_version(&object).is_empty()
-        {
+        let needs_version = exists && !target.r.unconditional_update;
+        if needs_version && requested_resource_version(&object).is_empty() {
             let why = "must be specified for an update";
             let cause = StatusCause::invalid("metadata.resourceVersion", "0", why);
             // A real server names the resource here, not the kind.
@@ -88,13 +86,10 @@ impl ApiServer {
     ) -> HandlerResult {
         let kind = patch_kind(call, &target.r)?;
         let mut writer = call.write_context()?;
+        let (body, media_type) = (call.request.body(), call.media_type());
         let patch = match kind {
-            PatchKind::Apply => json::parse_json_or_yaml_body(
-                call.request.body(),
-                call.media_type(),
-                &target.r.kind,
-            )?,
-            _ => json::parse_patch(call.request.body())?,
+            PatchKind::Apply => json::parse_json_or_yaml_body(body, media_type, &target.r.kind)?,
+            _ => json::parse_patch(body)?,
         };
         writer.duplicates = patch.duplicates;
         writer.patches = true;
@@ -147,9 +142,9 @@ impl ApiServer {
         }
         retain_writable_fields(r, &target.subresource, &mut applied);
         let force = call.query.is_flag_true("force");
-        let merged = self
-            .apply_server_side(writer, r, &target.subresource, live, &applied, force)
-            .map_err(|error| prefix_error_with_name(r, (&given.0, &given.1), error))?;
+        let merged = self.apply_server_side(writer, r, &target.subresource, live, &applied, force);
+        let merged =
+            merged.map_err(|error| prefix_error_with_name(r, (&given.0, &given.1), error))?;
         if let Some(error) = misplaced {
             return Err(error);
         }

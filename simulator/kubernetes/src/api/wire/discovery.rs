@@ -56,9 +56,8 @@ impl ApiServer {
 
     pub(crate) fn api_resource_list(&self, group: &str, version: &str) -> ApiResult<Value> {
         let served = self.resources_by_group_version();
-        let resources = served
-            .get(&(group.to_owned(), version.to_owned()))
-            .ok_or_else(ApiError::plain_text_not_found)?;
+        let key = (group.to_owned(), version.to_owned());
+        let resources = served.get(&key).ok_or_else(ApiError::plain_text_not_found)?;
         let listed: Vec<Value> = resources.iter().flat_map(api_resource_entries).collect();
         let group_version =
             if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
@@ -95,10 +94,9 @@ impl ApiServer {
 }
 
 fn api_group_discovery_entry((name, versions): (&String, &Vec<String>)) -> Value {
-    let versions: Vec<Value> = versions
-        .iter()
-        .map(|version| json!({"groupVersion": format!("{name}/{version}"), "version": version}))
-        .collect();
+    let entry =
+        |version: &String| json!({"groupVersion": format!("{name}/{version}"), "version": version});
+    let versions: Vec<Value> = versions.iter().map(entry).collect();
     json!({"name": name, "versions": versions, "preferredVersion": versions[0]})
 }
 
@@ -160,17 +158,15 @@ fn aggregated_resource_entry(r: &Arc<Resource>) -> Value {
         "singularResource": r.singular, "verbs": supported_verbs(r),
     });
     add_short_names_and_categories(r, &mut described);
-    let subresources: Vec<Value> = subresources(r)
-        .into_iter()
-        .map(|(name, [group, version, kind], verbs)| {
-            let kind = if kind.is_empty() {
-                own_kind.clone()
-            } else {
-                json!({"group": group, "version": version, "kind": kind})
-            };
-            json!({"subresource": name, "responseKind": kind, "verbs": verbs})
-        })
-        .collect();
+    let describe = |(name, [group, version, kind], verbs): Subresource| {
+        let kind = if kind.is_empty() {
+            own_kind.clone()
+        } else {
+            json!({"group": group, "version": version, "kind": kind})
+        };
+        json!({"subresource": name, "responseKind": kind, "verbs": verbs})
+    };
+    let subresources: Vec<Value> = subresources(r).into_iter().map(describe).collect();
     if !subresources.is_empty() {
         described["subresources"] = subresources.into();
     }

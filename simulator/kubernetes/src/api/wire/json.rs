@@ -84,13 +84,11 @@ pub(crate) fn unrecognized_body_error(
 
 /// Parses options such as `DeleteOptions`. Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
 pub(crate) fn parse_options(body: &[u8], media_type: &str) -> ApiResult<Value> {
-    let parsed = parse_json_or_yaml_body(body, media_type, "").map_err(|bad_request| {
-        match parse_json(body) {
-            Err(error) => ApiError::new(500, "", parse_error_message(&error)),
-            Ok(_) => bad_request,
-        }
-    });
-    parsed.map(|parsed| parsed.value)
+    let parsed = parse_json_or_yaml_body(body, media_type, "");
+    parsed.map(|parsed| parsed.value).map_err(|bad_request| match parse_json(body) {
+        Err(error) => ApiError::new(500, "", parse_error_message(&error)),
+        Ok(_) => bad_request,
+    })
 }
 
 pub(crate) fn parse_patch(body: &[u8]) -> ApiResult<ParsedBody> {
@@ -192,12 +190,8 @@ mod tests {
 
     #[test]
     fn duplicate_fields_are_recorded_and_the_last_value_wins() {
-        let parsed = parse_json_or_yaml_body(
-            br#"{"a":{"b":1,"b":2},"l":[{"c":1,"c":3}]}"#,
-            "application/json",
-            "X",
-        )
-        .unwrap();
+        let body = br#"{"a":{"b":1,"b":2},"l":[{"c":1,"c":3}]}"#;
+        let parsed = parse_json_or_yaml_body(body, "application/json", "X").unwrap();
         assert_eq!(parsed.value, json!({"a": {"b": 2}, "l": [{"c": 3}]}));
         assert_eq!(parsed.duplicates, ["a.b", "l[0].c"]);
     }

@@ -30,9 +30,8 @@ impl ApiServer {
 
     pub(crate) fn openapi_document(&self, group: &str, version: &str) -> ApiResult<Reply> {
         let served = self.resources_by_group_version();
-        let resources = served
-            .get(&(group.to_owned(), version.to_owned()))
-            .ok_or_else(ApiError::plain_text_not_found)?;
+        let key = (group.to_owned(), version.to_owned());
+        let resources = served.get(&key).ok_or_else(ApiError::plain_text_not_found)?;
         let schemas = self.collect_schemas(resources);
         let paths: Map<String, Value> =
             resources.iter().flat_map(openapi_paths_for_resource).collect();
@@ -53,10 +52,8 @@ impl ApiServer {
             match self.registry.custom_version(r) {
                 Some(version) => {
                     schemas.insert(crd_openapi_schema_name(r), crd_openapi_schema(r, version));
-                    add_schema_and_references(
-                        "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta",
-                        &mut schemas,
-                    );
+                    let object_meta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+                    add_schema_and_references(object_meta, &mut schemas);
                 }
                 None => {
                     let name = recorded_schemas().kinds.get(&(r.api_version(), r.kind.to_string()));
@@ -69,10 +66,8 @@ impl ApiServer {
 
     fn schema_hash(&self, group: &str, version: &str) -> u64 {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        let custom = self
-            .registry
-            .all_served_resources()
-            .filter(|r| r.group == group && r.version == version);
+        let served = self.registry.all_served_resources();
+        let custom = served.filter(|r| r.group == group && r.version == version);
         for version in custom.filter_map(|r| self.registry.custom_version(r)) {
             for byte in version.openapi.to_string().bytes() {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -82,7 +77,6 @@ impl ApiServer {
     }
 }
 
-/// Adds the named schema and every schema that it references.
 fn add_schema_and_references(name: &str, schemas: &mut Map<String, Value>) {
     let schema = recorded_schemas().definitions.get(name);
     if let Some(schema) = schema.filter(|_| !schemas.contains_key(name)) {
@@ -121,10 +115,9 @@ fn openapi_paths_for_resource(r: &Arc<Resource>) -> Vec<(String, Value)> {
     let scope = if r.namespaced { "/namespaces/{namespace}" } else { "" };
     let collection = format!("{}{scope}/{}", r.api_path(), r.plural);
     let operation = |action: &str, parameters: &[&str]| {
-        let parameters: Vec<Value> = parameters
-            .iter()
-            .map(|name| json!({"name": name, "in": "query", "schema": {"type": "string"}}))
-            .collect();
+        let describe =
+            |name: &&str| json!({"name": name, "in": "query", "schema": {"type": "string"}});
+        let parameters: Vec<Value> = parameters.iter().map(describe).collect();
         json!({
             "x-kubernetes-action": action, "x-kubernetes-group-version-kind": group_version_kind(r),
             "parameters": parameters, "responses": {"200": {"description": "OK"}},

@@ -18,7 +18,6 @@ use crate::api::kinds::encode_base64;
 
 pub(crate) const K8S_PROTOBUF_MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 
-/// The prefix of every Kubernetes protobuf body.
 const K8S_PROTOBUF_PREFIX: &[u8] = b"k8s\0";
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -149,10 +148,9 @@ fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> 
 fn message_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();
-    let name = if kind == "DeleteOptions" {
-        "meta.v1.DeleteOptions".to_owned()
-    } else {
-        format!("{group}.{number}.{kind}")
+    let name = match kind {
+        "DeleteOptions" => "meta.v1.DeleteOptions".to_owned(),
+        _ => format!("{group}.{number}.{kind}"),
     };
     PROTOBUF_MESSAGE_DEFINITIONS.get(name.as_str())
 }
@@ -163,9 +161,7 @@ fn decode_message(
 ) -> Result<Map<String, Value>, ProtobufError> {
     let mut object = Map::new();
     for (number, raw) in split_fields(bytes)? {
-        let Some(field) = message.get(&number) else {
-            continue;
-        };
+        let Some(field) = message.get(&number) else { continue };
         let name = field.name.to_owned();
         match field.shape {
             FieldCardinality::One => {
@@ -240,6 +236,7 @@ fn decode_map_entry(
 }
 
 fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, ProtobufError> {
+    let inner_fields = || raw.expect_bytes(field).and_then(length_delimited_fields);
     Ok(match field.of {
         FieldType::Text => decode_string(raw.expect_bytes(field)?).into(),
         FieldType::Bool => (raw.expect_number(field)? != 0).into(),
@@ -249,19 +246,14 @@ fn decode_value(field: &FieldDefinition, raw: WireValue) -> Result<Value, Protob
         FieldType::Time => decode_time(raw.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%SZ")?,
         FieldType::MicroTime => decode_time(raw.expect_bytes(field)?, "%Y-%m-%dT%H:%M:%S%.6fZ")?,
         FieldType::Quantity => {
-            let inner = length_delimited_fields(raw.expect_bytes(field)?)?;
-            inner.first().map_or(Value::Null, |text| decode_string(text).into())
+            inner_fields()?.first().map_or(Value::Null, |text| decode_string(text).into())
         }
         FieldType::IntOrText => decode_int_or_string(raw.expect_bytes(field)?)?,
         FieldType::Json => {
-            let inner = length_delimited_fields(raw.expect_bytes(field)?)?;
-            let json = inner.first().copied().unwrap_or_default();
+            let json = inner_fields()?.first().copied().unwrap_or_default();
             serde_json::from_slice(json).unwrap_or(Value::Null)
         }
-        FieldType::Texts => length_delimited_fields(raw.expect_bytes(field)?)?
-            .into_iter()
-            .map(decode_string)
-            .collect(),
+        FieldType::Texts => inner_fields()?.into_iter().map(decode_string).collect(),
         FieldType::Message(name) => match PROTOBUF_MESSAGE_DEFINITIONS.get(name) {
             Some(message) => Value::Object(decode_message(message, raw.expect_bytes(field)?)?),
             None => Value::Null,
@@ -411,17 +403,14 @@ mod tests {
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"name": "settings"}, "data": {"k": "v"},
         });
-        assert_eq!(
-            decode_protobuf_to_json(&protobuf_body("v1", "ConfigMap", &object)),
-            Ok(expected)
-        );
+        let body = protobuf_body("v1", "ConfigMap", &object);
+        assert_eq!(decode_protobuf_to_json(&body), Ok(expected));
     }
 
     #[test]
     fn numbers_that_are_pointers_keep_their_zero() {
-        let options =
-            decode_protobuf_to_json(&protobuf_body("policy/v1", "DeleteOptions", &[8, 0]))
-                .expect("readable");
+        let body = protobuf_body("policy/v1", "DeleteOptions", &[8, 0]);
+        let options = decode_protobuf_to_json(&body).expect("readable");
         assert_eq!(options["gracePeriodSeconds"], 0);
     }
 

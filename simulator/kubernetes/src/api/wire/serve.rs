@@ -167,10 +167,7 @@ impl HttpServer {
         let state = (self.clone(), watch, changed, None, false);
         let events = futures::stream::unfold(state, |state| async move {
             let (server, mut watch, mut changed, mut wake, mut finished) = state;
-            loop {
-                if finished {
-                    return None;
-                }
+            while !finished {
                 if let Some(at) = wake.take() {
                     tokio::select! {
                         biased;
@@ -184,12 +181,11 @@ impl HttpServer {
                 finished = step.next.is_none();
                 if !step.lines.is_empty() {
                     let lines: Bytes = step.lines.concat().into();
-                    return Some((
-                        Ok(Frame::data(lines)),
-                        (server, watch, changed, wake, finished),
-                    ));
+                    let state = (server, watch, changed, wake, finished);
+                    return Some((Ok(Frame::data(lines)), state));
                 }
             }
+            None
         });
         let body: WatchEventStream = Box::pin(events);
         let response = Response::builder().header("content-type", "application/json");
@@ -209,8 +205,6 @@ fn reply_to_response(reply: Reply) -> Response<ResponseBody> {
     if let Some(seconds) = reply.retry_after {
         response = response.header("retry-after", seconds);
     }
-    let body = reply.body;
-    response
-        .body(Either::Left(Full::new(body.clone())))
-        .unwrap_or_else(|_| Response::new(Either::Left(Full::new(body))))
+    let body = || Either::Left(Full::new(reply.body.clone()));
+    response.body(body()).unwrap_or_else(|_| Response::new(body()))
 }

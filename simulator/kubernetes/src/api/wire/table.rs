@@ -32,17 +32,16 @@ impl TablePrinter {
             "description": "CreationTimestamp is a timestamp representing the server time when this object was created.",
         });
         match self {
-            Self::BuiltIn(kind) => kind
-                .columns
-                .iter()
-                .map(|(column, priority)| match *column {
+            Self::BuiltIn(kind) => {
+                let columns = kind.columns.iter().map(|(column, priority)| match *column {
                     "Name" => name.clone(),
                     column => json!({
                         "name": column, "type": "string", "format": "", "description": "",
                         "priority": priority,
                     }),
-                })
-                .collect(),
+                });
+                columns.collect()
+            }
             Self::Custom(columns) if columns.is_empty() => vec![name, age],
             Self::Custom(columns) => {
                 let own = columns.iter().map(|column| {

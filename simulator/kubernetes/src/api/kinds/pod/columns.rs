@@ -28,9 +28,8 @@ pub(super) const COLUMNS: &[TableColumn] = &[
 pub(super) fn table_cells(now: Timestamp, pod: &Value) -> Vec<Value> {
     let (spec, status) = (&pod["spec"], &pod["status"]);
     let total = array_items(&spec["containers"]).count();
-    let ready = array_items(&status["containerStatuses"])
-        .filter(|container| container["ready"] == true && container["state"]["running"].is_object())
-        .count();
+    let is_ready = |it: &&Value| it["ready"] == true && it["state"]["running"].is_object();
+    let ready = array_items(&status["containerStatuses"]).filter(is_ready).count();
     vec![
         pod.name().into(),
         format!("{ready}/{total}").into(),
@@ -66,15 +65,12 @@ fn status_text(pod: &Value) -> String {
             running = true;
         }
     }
-    let gated = array_items(&status["conditions"]).any(|condition| {
-        condition["type"] == "PodScheduled" && condition["reason"] == "SchedulingGated"
-    });
-    if gated {
+    let conditions = || array_items(&status["conditions"]);
+    if conditions().any(|it| it["type"] == "PodScheduled" && it["reason"] == "SchedulingGated") {
         return "SchedulingGated".to_owned();
     }
     if reason == "Completed" && running {
-        let ready = array_items(&status["conditions"])
-            .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
+        let ready = conditions().any(|it| it["type"] == "Ready" && it["status"] == "True");
         return if ready { "Running" } else { "NotReady" }.to_owned();
     }
     reason
@@ -112,13 +108,10 @@ fn termination_reason(terminated: &Value) -> String {
 }
 
 fn format_restarts(now: Timestamp, status: &Value) -> String {
-    let count: i64 = array_items(&status["containerStatuses"])
-        .filter_map(|container| container["restartCount"].as_i64())
-        .sum();
-    let last = array_items(&status["containerStatuses"])
-        .filter_map(|container| container["lastState"]["terminated"]["finishedAt"].as_str())
-        .max();
-    match last {
+    let containers = || array_items(&status["containerStatuses"]);
+    let count: i64 = containers().filter_map(|it| it["restartCount"].as_i64()).sum();
+    let ends = containers().filter_map(|it| it["lastState"]["terminated"]["finishedAt"].as_str());
+    match ends.max() {
         Some(last) if count > 0 => format!("{count} ({} ago)", age::format_age_since(now, last)),
         _ => count.to_string(),
     }

@@ -12,9 +12,7 @@ pub(super) fn set_pod_defaults(object: &mut Value) {
     set_if_empty(spec, "enableServiceLinks", true);
     for list in ["containers", "initContainers"] {
         for container in objects_in_list_field_mut(spec, list) {
-            let Some(resources) = object_field_mut(container, "resources") else {
-                continue;
-            };
+            let Some(resources) = object_field_mut(container, "resources") else { continue };
             let limits = resources.get("limits").and_then(Value::as_object).cloned();
             let Some(limits) = limits else { continue };
             let requests = ensure_object(resources.entry("requests").or_insert(Value::Null));
@@ -120,9 +118,7 @@ fn set_volume_defaults(volume: &mut JsonFields) {
     if let Some(downward) = object_field_mut(volume, "downwardAPI") {
         set_downward_api_defaults(downward);
     }
-    let Some(projected) = object_field_mut(volume, "projected") else {
-        return;
-    };
+    let Some(projected) = object_field_mut(volume, "projected") else { return };
     for source in objects_in_list_field_mut(projected, "sources") {
         if let Some(token) = object_field_mut(source, "serviceAccountToken") {
             set_if_empty(token, "expirationSeconds", 3600);

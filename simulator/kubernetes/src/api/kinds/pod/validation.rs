@@ -28,13 +28,8 @@ pub(crate) fn validate(spec: &Value, at: &str) -> Vec<StatusCause> {
             check_container(container, &at, &volumes, &mut seen, &mut causes);
         }
     }
-    let policies = ["Always", "OnFailure", "Never"];
-    check_value_is_one_of(
-        &spec["restartPolicy"],
-        &format!("{at}.restartPolicy"),
-        &policies,
-        &mut causes,
-    );
+    let (policy, policies) = (&spec["restartPolicy"], ["Always", "OnFailure", "Never"]);
+    check_value_is_one_of(policy, &format!("{at}.restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
     check_value_is_one_of(&spec["dnsPolicy"], &format!("{at}.dnsPolicy"), &policies, &mut causes);
     for field in ["hostname", "subdomain"] {
@@ -115,8 +110,7 @@ fn check_resources(resources: &Value, at: &str, causes: &mut Vec<StatusCause>) {
             causes.push(StatusCause::invalid(at, value, "must be greater than or equal to 0"));
         }
     }
-    let requests = resources["requests"].as_object().into_iter().flatten();
-    for (name, request) in requests {
+    for (name, request) in resources["requests"].as_object().into_iter().flatten() {
         let limit = &resources["limits"][name];
         if let (Some(requested), Some(most)) = (amount(request), amount(limit))
             && requested > most
