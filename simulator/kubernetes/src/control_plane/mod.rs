@@ -159,11 +159,8 @@ impl ControlPlane {
             if !busy && self.seen == Some(api.revision()) {
                 break;
             }
-            assert!(
-                round < MAX_ROUNDS_PER_STEP,
-                "{}",
-                livelock_message(&self.notes[before..], now)
-            );
+            let explain = || livelock_message(&self.notes[before..], now);
+            assert!(round < MAX_ROUNDS_PER_STEP, "{}", explain());
         }
         self.next_due_time()
     }
@@ -340,14 +337,11 @@ fn build_control_loops(
         entry(Box::new(UnmodelledKindWarner), timings.controller),
         entry(Box::new(CertManager(options.sign)), timings.signing),
     ];
+    let instance = "default-scheduler-simulated";
     loops.push(ControlLoop {
         controller: Box::new(Scheduler::default()),
         queue: WorkQueue::default(),
-        recorder: EventRecorder::new(
-            "default-scheduler",
-            "default-scheduler-simulated",
-            EventFieldStyle::Series,
-        ),
+        recorder: EventRecorder::new("default-scheduler", instance, EventFieldStyle::Series),
         manager: "kube-scheduler",
         delay: timings.scheduler,
     });

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use crate::controllers::object::Meta;
 
-/// The node label that holds the node's hostname.
 pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 /// The node label that holds the node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";

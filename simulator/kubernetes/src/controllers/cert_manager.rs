@@ -78,18 +78,15 @@ impl Controller for CertManager {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        let Some(kind) = cluster.api().resource_of_kind(CERT_MANAGER_API_VERSION, "Certificate")
-        else {
-            return Ok(Requeue::No);
-        };
+        let kind = cluster.api().resource_of_kind(CERT_MANAGER_API_VERSION, "Certificate");
+        let Some(kind) = kind else { return Ok(Requeue::No) };
         let Some(certificate) = cluster.get(&kind, &key.namespace, &key.name) else {
             return Ok(Requeue::No);
         };
         let secret = cluster.get(&SECRETS, &key.namespace, certificate.text("/spec/secretName"));
-        let is_current = certificate["status"]["observedGeneration"]
-            == certificate["metadata"]["generation"]
-            && !certificate.condition_is_true("Issuing");
-        if is_current && secret.is_some() {
+        let observed = &certificate["status"]["observedGeneration"];
+        let is_current = *observed == certificate["metadata"]["generation"];
+        if is_current && !certificate.condition_is_true("Issuing") && secret.is_some() {
             return Ok(Requeue::No);
         }
         let signed = issue_certificate(cluster, &certificate, self.0);
@@ -170,10 +167,8 @@ fn update_ready_condition(
     if signed.is_ok() {
         changed["status"]["observedGeneration"] = certificate["metadata"]["generation"].clone();
     }
-    if changed["status"]["conditions"][0]["message"]
-        == certificate["status"]["conditions"][0]["message"]
-        && signed.is_err()
-    {
+    let previous_message = &certificate["status"]["conditions"][0]["message"];
+    if changed["status"]["conditions"][0]["message"] == *previous_message && signed.is_err() {
         return Ok(());
     }
     cluster.update_status(kind, changed).map(drop)

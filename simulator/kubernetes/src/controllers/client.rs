@@ -154,7 +154,6 @@ impl<'a> ControllerClient<'a> {
         self.update(resource, adopted)
     }
 
-    /// Removes the owner reference with `owner_uid` from an object.
     pub fn remove_owner_reference(
         &mut self,
         resource: &Resource,
@@ -176,7 +175,6 @@ impl<'a> ControllerClient<'a> {
         self.recorder.record(self.api, self.now, about, ("Warning", reason), message);
     }
 
-    /// Records an event about one container of a pod.
     pub fn record_container_event(
         &mut self,
         pod: &Value,

@@ -59,11 +59,8 @@ impl Controller for DisruptionController {
         let now = cluster.now();
         let expected = expected_pod_counts(cluster.api(), &budget, &pods);
         let (disrupted, again) = unexpired_disrupted_pods(&budget, &pods, now);
-        let healthy = pods
-            .iter()
-            .filter(|pod| pods::is_ready(pod) && !pod.is_terminating())
-            .filter(|pod| !disrupted.contains_key(pod.name()))
-            .count();
+        let ready = pods.iter().filter(|pod| pods::is_ready(pod) && !pod.is_terminating());
+        let healthy = ready.filter(|pod| !disrupted.contains_key(pod.name())).count();
         let healthy = i64::try_from(healthy).unwrap_or(i64::MAX);
         if let Err(why) = &expected {
             let message = format!("Failed to calculate the number of expected pods: {why}");
@@ -116,16 +113,14 @@ fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
 fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     let mut scales = BTreeMap::new();
     for pod in pods {
-        let owner = pod
-            .controller()
-            .ok_or_else(|| format!("found no controller ref for pod {:?}", pod.name()))?;
+        let no_owner = || format!("found no controller ref for pod {:?}", pod.name());
+        let owner = pod.controller().ok_or_else(no_owner)?;
         if owner.kind != "StatefulSet" {
             return Err(format!("not modelled: the scale of a {}", owner.kind));
         }
         let set = api.get(&STATEFUL_SETS, pod.namespace(), &owner.name);
-        let set = set
-            .filter(|set| set.uid() == owner.uid)
-            .ok_or_else(|| format!("statefulsets.apps {:?} not found", owner.name))?;
+        let set = set.filter(|set| set.uid() == owner.uid);
+        let set = set.ok_or_else(|| format!("statefulsets.apps {:?} not found", owner.name))?;
         scales.insert(owner.uid, set["spec"]["replicas"].as_i64().unwrap_or(1));
     }
     Ok(scales.values().sum())
@@ -163,10 +158,9 @@ fn budget_status(
     now: Timestamp,
 ) -> Value {
     let counted = expected.is_ok();
-    let (expected, desired) = expected.unwrap_or((
-        budget["status"]["expectedPods"].as_i64().unwrap_or(0),
-        budget["status"]["desiredHealthy"].as_i64().unwrap_or(0),
-    ));
+    let previous = |field: &str| budget["status"][field].as_i64().unwrap_or(0);
+    let (expected, desired) =
+        expected.unwrap_or((previous("expectedPods"), previous("desiredHealthy")));
     let allowed = if counted && expected > 0 { (healthy - desired).max(0) } else { 0 };
     let (reason, holds) = match (counted, allowed) {
         (false, _) => ("SyncFailed", "False"),

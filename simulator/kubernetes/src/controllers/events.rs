@@ -129,9 +129,7 @@ impl EventRecorder {
         about: &Value,
         key: &str,
     ) -> bool {
-        let Some(known) = self.known.get_mut(key) else {
-            return false;
-        };
+        let Some(known) = self.known.get_mut(key) else { return false };
         let Some(event) = api.get(&EVENTS, event_namespace(about), &known.name) else {
             return false;
         };
@@ -237,9 +235,7 @@ mod tests {
 
     fn event_counts(api: &ApiServer) -> Vec<(String, u64)> {
         let events = api.list(&EVENTS, Some("default"));
-        let of = |event: &Value| {
-            (event.text("/message").to_owned(), event["count"].as_u64().unwrap_or(0))
-        };
+        let of = |it: &Value| (it.text("/message").to_owned(), it["count"].as_u64().unwrap_or(0));
         events.iter().map(|event| of(event)).collect()
     }
 

@@ -40,9 +40,8 @@ impl Controller for GarbageCollector {
             let mut keys: Vec<ObjectKey> =
                 self.dependents.remove(object.uid()).into_iter().flatten().collect();
             // An owner in foreground deletion may have been waiting for this dependent.
-            keys.extend(
-                owners.iter().filter_map(|owner| foreground_deleted_owner_key(api, object, owner)),
-            );
+            let waiting_key = |owner: &Owner| foreground_deleted_owner_key(api, object, owner);
+            keys.extend(owners.iter().filter_map(waiting_key));
             return keys;
         }
         let is_finalizing =
@@ -105,14 +104,11 @@ impl GarbageCollector {
     ) -> ApiResult {
         let owners = object.owners();
         let (mut has_live_owner, mut lost, mut waiting) = (false, Vec::new(), Vec::new());
+        let is_waiting = |it: &Value| it.is_terminating() && it.has_finalizer(FOREGROUND_FINALIZER);
         for owner in &owners {
             match resolve_owner(cluster.api(), object, owner)? {
                 None => lost.push(owner.uid.as_str()),
-                Some(found)
-                    if found.is_terminating() && found.has_finalizer(FOREGROUND_FINALIZER) =>
-                {
-                    waiting.push(owner.uid.as_str());
-                }
+                Some(found) if is_waiting(&found) => waiting.push(owner.uid.as_str()),
                 Some(_) => has_live_owner = true,
             }
         }

@@ -31,11 +31,8 @@ impl Controller for NamespaceController {
         let namespace = change.object.namespace();
         let emptying =
             || api.get(&NAMESPACES, "", namespace).is_some_and(|found| found.is_terminating());
-        if change.deleted && !namespace.is_empty() && emptying() {
-            vec![ObjectKey::new("", namespace)]
-        } else {
-            Vec::new()
-        }
+        let affected = change.deleted && !namespace.is_empty() && emptying();
+        if affected { vec![ObjectKey::new("", namespace)] } else { Vec::new() }
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
@@ -50,7 +47,7 @@ impl Controller for NamespaceController {
         }
         let left = delete_namespace_contents(cluster, &key.name)?;
         update_conditions(cluster, &key.name, &left)?;
-        if left.is_empty() && !namespace.items("/spec/finalizers").is_empty() {
+        if left.objects.is_empty() && !namespace.items("/spec/finalizers").is_empty() {
             let live = cluster.get(&NAMESPACES, "", &key.name);
             let mut released = live.map_or_else(|| (*namespace).clone(), |live| (*live).clone());
             released["spec"]["finalizers"] = json!([]);
@@ -69,17 +66,12 @@ struct RemainingNamespaceContent {
 }
 
 impl RemainingNamespaceContent {
-    fn is_empty(&self) -> bool {
-        self.objects.is_empty()
-    }
-
     /// Returns the conditions of a terminating namespace, as (type, status, reason, message). Their order and text
     /// follow Kubernetes' `status_condition_utils.go`.
     fn conditions(&self) -> [(&'static str, bool, &'static str, String); 5] {
         let listed = |of: &BTreeMap<String, usize>, verb: &str| {
-            let items = of.iter();
             let items =
-                items.map(|(what, count)| format!("{what} {verb} {count} resource instances"));
+                of.iter().map(|(what, count)| format!("{what} {verb} {count} resource instances"));
             items.collect::<Vec<_>>().join(", ")
         };
         let cleared = |kind, reason, message: &str| (kind, false, reason, message.to_owned());
@@ -100,22 +92,16 @@ impl RemainingNamespaceContent {
                 "All content successfully deleted, may be waiting on finalization",
             ),
             if self.objects.is_empty() {
-                cleared(
-                    "NamespaceContentRemaining",
-                    "ContentRemoved",
-                    "All content successfully removed",
-                )
+                let message = "All content successfully removed";
+                cleared("NamespaceContentRemaining", "ContentRemoved", message)
             } else {
                 let objects = listed(&self.objects, "has");
                 let message = format!("Some resources are remaining: {objects}");
                 ("NamespaceContentRemaining", true, "SomeResourcesRemain", message)
             },
             if self.finalizers.is_empty() {
-                cleared(
-                    "NamespaceFinalizersRemaining",
-                    "ContentHasNoFinalizers",
-                    "All content-preserving finalizers finished",
-                )
+                let message = "All content-preserving finalizers finished";
+                cleared("NamespaceFinalizersRemaining", "ContentHasNoFinalizers", message)
             } else {
                 let finalizers = listed(&self.finalizers, "in");
                 let message =
@@ -131,9 +117,7 @@ fn update_conditions(
     name: &str,
     left: &RemainingNamespaceContent,
 ) -> ApiResult {
-    let Some(live) = cluster.get(&NAMESPACES, "", name) else {
-        return Ok(());
-    };
+    let Some(live) = cluster.get(&NAMESPACES, "", name) else { return Ok(()) };
     let now = timestamp_to_json(cluster.now());
     let known = live.items("/status/conditions");
     let conditions = left.conditions().map(|(kind, holds, reason, message)| {
@@ -169,9 +153,7 @@ fn delete_namespace_contents(
             if !object.is_terminating() {
                 cluster.delete_with_options(resource, namespace, object.name(), &options)?;
             }
-            let Some(stays) = cluster.get(resource, namespace, object.name()) else {
-                continue;
-            };
+            let Some(stays) = cluster.get(resource, namespace, object.name()) else { continue };
             let kind = format!("{}.{}", resource.plural, resource.group);
             *left.objects.entry(kind).or_default() += 1;
             for finalizer in stays.items("/metadata/finalizers") {

@@ -162,10 +162,7 @@ fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> ApiRes
     let lost = cluster.update_status(&NODES, with_conditions(node, conditions, now))?;
     let message = format!("Node {} status is now: NodeNotReady", node.name());
     cluster.record_event(&lost, "NodeNotReady", &message);
-    for pod in pods_on_node(cluster, node.name()) {
-        if !pods::is_ready(&pod) {
-            continue;
-        }
+    for pod in pods_on_node(cluster, node.name()).into_iter().filter(|pod| pods::is_ready(pod)) {
         let mut condition = pod.condition("Ready").cloned().unwrap_or_default();
         condition["status"] = "False".into();
         cluster.update_status(&PODS, with_conditions(&pod, [condition], now))?;
@@ -194,9 +191,7 @@ fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
 
 /// Adds or removes the `unreachable` and `unschedulable` taints to match the node's state.
 fn sync_taints(cluster: &mut ControllerClient, name: &str) -> ApiResult {
-    let Some(node) = cluster.get(&NODES, "", name) else {
-        return Ok(());
-    };
+    let Some(node) = cluster.get(&NODES, "", name) else { return Ok(()) };
     let unreachable = node.condition("Ready").is_some_and(|entry| entry["status"] == "Unknown");
     let managed = [
         (UNREACHABLE_TAINT, "NoSchedule", unreachable),
@@ -230,9 +225,7 @@ fn is_no_execute(taint: &Value) -> bool {
 
 /// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
 fn evict_pods_for_taints(cluster: &mut ControllerClient, name: &str) -> ApiResult<Requeue> {
-    let Some(node) = cluster.get(&NODES, "", name) else {
-        return Ok(Requeue::No);
-    };
+    let Some(node) = cluster.get(&NODES, "", name) else { return Ok(Requeue::No) };
     let taints: Vec<&Value> =
         node.items("/spec/taints").iter().filter(|taint| is_no_execute(taint)).collect();
     if taints.is_empty() {

@@ -54,7 +54,6 @@ pub fn ip(pod: &Value) -> Option<&str> {
 }
 
 pub fn claim_names(pod: &Value) -> impl Iterator<Item = &str> {
-    pod.items("/spec/volumes")
-        .iter()
-        .filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
+    let volumes = pod.items("/spec/volumes").iter();
+    volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
 }

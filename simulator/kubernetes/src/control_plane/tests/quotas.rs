@@ -23,9 +23,7 @@ fn stateful_set_reports_exceeded_quota_and_resumes_when_it_is_raised() {
     let why = "create Pod demo-1 in StatefulSet demo failed error: pods \"demo-1\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=1, limited: pods=1";
     world.until("a FailedCreate event", |world| world.has_event("demo", "FailedCreate", why));
     assert_eq!(world.names(&PODS), ["demo-0"]);
-    world.edit(&RESOURCE_QUOTAS, "small", |quota| {
-        quota["spec"]["hard"]["pods"] = "2".into();
-    });
+    world.edit(&RESOURCE_QUOTAS, "small", |quota| quota["spec"]["hard"]["pods"] = "2".into());
     world.until("two ready pods", |world| world.ready_replicas("demo") == 2);
     assert_eq!(world.get(&RESOURCE_QUOTAS, "small").text("/status/used/pods"), "2");
 }
@@ -50,8 +48,6 @@ fn pvc_below_a_new_limit_range_can_still_be_deleted() {
     world.create(&PERSISTENT_VOLUME_CLAIMS, claim);
     require_large_claims(&mut world);
     world.delete(&PERSISTENT_VOLUME_CLAIMS, "small");
-    world.edit(&PERSISTENT_VOLUME_CLAIMS, "small", |claim| {
-        claim["metadata"]["finalizers"] = json!([]);
-    });
+    world.edit(&PERSISTENT_VOLUME_CLAIMS, "small", |it| it["metadata"]["finalizers"] = json!([]));
     assert!(world.names(&PERSISTENT_VOLUME_CLAIMS).is_empty());
 }

@@ -39,9 +39,7 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
     let publish_all = service["spec"]["publishNotReadyAddresses"] == true;
     let (mut ready, mut unready) = (BTreeMap::new(), BTreeMap::new());
     for pod in pods {
-        let Some(ip) = pods::ip(pod).filter(|_| !pods::is_finished(pod)) else {
-            continue;
-        };
+        let Some(ip) = pods::ip(pod).filter(|_| !pods::is_finished(pod)) else { continue };
         if pod.is_terminating() && !publish_all {
             continue;
         }
@@ -89,10 +87,9 @@ fn with_pod_fields(mut endpoint: Value, service: &Value, pod: &Value) -> Value {
 fn resolve_target_port(port: &Value, pod: Option<&Value>) -> Option<u64> {
     match &port["targetPort"] {
         Value::Number(number) if number.as_u64() != Some(0) => number.as_u64(),
-        Value::String(name) => match name.parse() {
-            Ok(number) => Some(number),
-            Err(_) => named_container_port(pod?, name),
-        },
+        Value::String(name) => {
+            name.parse::<u64>().ok().or_else(|| named_container_port(pod?, name))
+        }
         _ => port["port"].as_u64(),
     }
 }
@@ -160,10 +157,8 @@ mod tests {
         let pods = [pod("a", "10.0.0.1", false), terminating(&pod("b", "10.0.0.2", true))];
         let listed = slice_endpoints(&service("peers", true), &pods);
         assert!(listed.iter().all(|endpoint| endpoint["conditions"]["ready"] == true));
-        assert_eq!(
-            endpoint_subsets(&service("peers", true), &pods)[0]["addresses"][1]["ip"],
-            "10.0.0.2"
-        );
+        let subsets = endpoint_subsets(&service("peers", true), &pods);
+        assert_eq!(subsets[0]["addresses"][1]["ip"], "10.0.0.2");
         let listed = slice_endpoints(&service("peers", false), &pods);
         assert!(listed.iter().all(|endpoint| endpoint["conditions"]["ready"] == false));
         assert_eq!(listed[1]["conditions"]["serving"], true);

@@ -46,10 +46,7 @@ impl Controller for EndpointsController {
         }
         if change.is_for_resource(&ENDPOINT_SLICES) {
             let service = object.label(SERVICE_NAME_LABEL);
-            return service
-                .map(|name| ObjectKey::new(object.namespace(), name))
-                .into_iter()
-                .collect();
+            return Vec::from_iter(service.map(|name| ObjectKey::new(object.namespace(), name)));
         }
         if !change.is_for_resource(&PODS) || !affects_endpoints(change) {
             return Vec::new();
@@ -86,9 +83,7 @@ fn service_selects_pod(service: &Value, pod: &Value) -> bool {
 
 /// Whether a pod change affects endpoints: creation, deletion, readiness, IP, phase or labels.
 fn affects_endpoints(change: &ObjectChange) -> bool {
-    let Some(previous) = change.previous.as_ref().filter(|_| !change.deleted) else {
-        return true;
-    };
+    let Some(previous) = change.previous.as_ref().filter(|_| !change.deleted) else { return true };
     let seen = |pod: &Value| {
         let ready = pod.condition_is_true("Ready");
         let ip = pod["status"]["podIP"].clone();
@@ -108,10 +103,8 @@ fn delete_endpoints(cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResul
 }
 
 fn endpoint_labels(service: &Value, manager: (&str, &str)) -> Value {
-    let mut labels = match &service["metadata"]["labels"] {
-        Value::Object(labels) => Value::Object(labels.clone()),
-        _ => json!({}),
-    };
+    let inherited = service["metadata"]["labels"].as_object().cloned();
+    let mut labels = Value::Object(inherited.unwrap_or_default());
     labels[manager.0] = manager.1.into();
     if service.text("/spec/clusterIP") == "None" {
         labels[HEADLESS_LABEL] = "".into();
@@ -164,11 +157,9 @@ fn sync_endpoints(
     let labels = endpoint_labels(service, ENDPOINTS_MANAGED_BY_LABEL);
     let subsets = build::endpoint_subsets(service, pods);
     let Some(existing) = cluster.get(&ENDPOINTS, service.namespace(), service.name()) else {
-        let mut fresh = json!({
-            "metadata": {
-                "name": service.name(), "namespace": service.namespace(), "labels": labels,
-            },
-        });
+        let (name, namespace) = (service.name(), service.namespace());
+        let mut fresh =
+            json!({"metadata": {"name": name, "namespace": namespace, "labels": labels}});
         if !subsets.is_empty() {
             fresh["subsets"] = subsets.into();
         }
@@ -176,12 +167,10 @@ fn sync_endpoints(
     };
     let mut updated = (*existing).clone();
     updated["metadata"]["labels"] = labels;
-    if subsets.is_empty() {
-        if let Some(fields) = updated.as_object_mut() {
-            fields.remove("subsets");
-        }
-    } else {
+    if !subsets.is_empty() {
         updated["subsets"] = subsets.into();
+    } else if let Some(fields) = updated.as_object_mut() {
+        fields.remove("subsets");
     }
     update_if_changed(cluster, &ENDPOINTS, &existing, updated)
 }

@@ -50,15 +50,14 @@ impl<S, E> DelayedServiceTable<S, E> {
     }
 
     pub(crate) fn apply_due_updates(&mut self, now: Timestamp) {
+        use ServiceOrSliceUpdate::{Service, Slice};
         let due = self.pending.iter().take_while(|(at, ..)| *at <= now).count();
         for (_, key, update) in self.pending.drain(..due) {
             match update {
-                ServiceOrSliceUpdate::Service(Some(service)) => {
-                    drop(self.services.insert(key, service))
-                }
-                ServiceOrSliceUpdate::Service(None) => drop(self.services.remove(&key)),
-                ServiceOrSliceUpdate::Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
-                ServiceOrSliceUpdate::Slice(None) => drop(self.slices.remove(&key)),
+                Service(Some(service)) => drop(self.services.insert(key, service)),
+                Service(None) => drop(self.services.remove(&key)),
+                Slice(Some(slice)) => drop(self.slices.insert(key, slice)),
+                Slice(None) => drop(self.slices.remove(&key)),
             }
         }
     }

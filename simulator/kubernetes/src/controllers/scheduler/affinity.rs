@@ -76,22 +76,17 @@ pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PodWithNode]) 
         affinity[kind].items("/preferredDuringSchedulingIgnoredDuringExecution").iter()
     };
     let weight = |term: &Value| term["weight"].as_i64().unwrap_or(0);
-    let by_node: i64 = preferred("nodeAffinity")
-        .filter(|term| node_matches_term(&term["preference"], node))
-        .map(weight)
-        .sum();
-    let near = |kind: &str| -> i64 {
-        preferred(kind)
-            .map(|entry| {
-                let term = &entry["podAffinityTerm"];
-                let here = placed.iter().filter(|near| {
-                    in_same_topology_domain(term, node, &near.node)
-                        && term_selects_pod(term, pod, &near.pod)
-                });
-                weight(entry) * i64::try_from(here.count()).unwrap_or(0)
-            })
-            .sum()
+    let matches_node = |term: &&Value| node_matches_term(&term["preference"], node);
+    let by_node: i64 = preferred("nodeAffinity").filter(matches_node).map(weight).sum();
+    let score = |entry: &Value| {
+        let term = &entry["podAffinityTerm"];
+        let here = placed.iter().filter(|near| {
+            in_same_topology_domain(term, node, &near.node)
+                && term_selects_pod(term, pod, &near.pod)
+        });
+        weight(entry) * i64::try_from(here.count()).unwrap_or(0)
     };
+    let near = |kind: &str| preferred(kind).map(score).sum::<i64>();
     by_node + near("podAffinity") - near("podAntiAffinity")
 }
 

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{SELECTED_NODE_ANNOTATION, affinity, affinity::PodWithNode, tolerations};
 use crate::{
@@ -31,21 +31,18 @@ pub(super) enum FilterFailure {
 
 impl fmt::Display for FilterFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unschedulable => f.write_str("node(s) were unschedulable"),
-            Self::Taint => f.write_str("node(s) had untolerated taint(s)"),
-            Self::NodeAffinity => f.write_str("node(s) didn't match Pod's node affinity/selector"),
-            Self::PodAffinity => f.write_str("node(s) didn't match pod affinity rules"),
-            Self::PodAntiAffinity => f.write_str("node(s) didn't match pod anti-affinity rules"),
-            Self::VolumeAffinity => {
-                f.write_str("node(s) didn't match PersistentVolume's node affinity")
-            }
-            Self::VolumeElsewhere => {
-                f.write_str("node(s) didn't find available persistent volumes to bind")
-            }
-            Self::Insufficient(what) => write!(f, "Insufficient {what}"),
-            Self::TooManyPods => f.write_str("Too many pods"),
-        }
+        let message = match self {
+            Self::Unschedulable => "node(s) were unschedulable",
+            Self::Taint => "node(s) had untolerated taint(s)",
+            Self::NodeAffinity => "node(s) didn't match Pod's node affinity/selector",
+            Self::PodAffinity => "node(s) didn't match pod affinity rules",
+            Self::PodAntiAffinity => "node(s) didn't match pod anti-affinity rules",
+            Self::VolumeAffinity => "node(s) didn't match PersistentVolume's node affinity",
+            Self::VolumeElsewhere => "node(s) didn't find available persistent volumes to bind",
+            Self::Insufficient(what) => return write!(f, "Insufficient {what}"),
+            Self::TooManyPods => "Too many pods",
+        };
+        f.write_str(message)
     }
 }
 
@@ -80,9 +77,8 @@ pub(super) struct PodClaims {
 pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<PodClaims, String> {
     let (mut bound, mut unbound) = (Vec::new(), Vec::new());
     for name in pods::claim_names(pod) {
-        let claim = cluster
-            .get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name)
-            .ok_or_else(|| format!("persistentvolumeclaim {name:?} not found"))?;
+        let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name);
+        let claim = claim.ok_or_else(|| format!("persistentvolumeclaim {name:?} not found"))?;
         if claim.is_terminating() {
             return Err(format!("persistentvolumeclaim {name:?} is being deleted"));
         }
@@ -107,9 +103,8 @@ pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<P
 
 fn is_wait_for_first_consumer(cluster: &ControllerClient, claim: &Value) -> bool {
     let class = claim["spec"]["storageClassName"].as_str().unwrap_or("standard");
-    cluster
-        .get(&STORAGE_CLASSES, "", class)
-        .is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer")
+    let class = cluster.get(&STORAGE_CLASSES, "", class);
+    class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer")
 }
 
 /// Runs the scheduler's filters and returns the first failure, or `None` if the pod fits the node.
@@ -120,16 +115,12 @@ pub(super) fn run_filters(
     claims: &PodClaims,
     near: &ScheduledPods,
 ) -> Option<FilterFailure> {
-    let unschedulable = serde_json::json!({
-        "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule",
-    });
-    if node["spec"]["unschedulable"] == true
-        && !tolerations::taint_allows_scheduling(pod, &unschedulable)
-    {
+    let unschedulable = json!({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"});
+    let blocks = |taint: &Value| !tolerations::taint_allows_scheduling(pod, taint);
+    if node["spec"]["unschedulable"] == true && blocks(&unschedulable) {
         return Some(FilterFailure::Unschedulable);
     }
-    let mut taints = node.items("/spec/taints").iter();
-    if taints.any(|taint| !tolerations::taint_allows_scheduling(pod, taint)) {
+    if node.items("/spec/taints").iter().any(blocks) {
         return Some(FilterFailure::Taint);
     }
     if !affinity::matches_node_affinity(pod, node) {

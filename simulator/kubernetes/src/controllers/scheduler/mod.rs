@@ -53,21 +53,15 @@ impl Controller for Scheduler {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
                 });
-                return if is_status_only {
-                    Vec::new()
-                } else {
-                    vec![ObjectKey::from_object(object)]
-                };
+                return Vec::from_iter((!is_status_only).then(|| ObjectKey::from_object(object)));
             }
             self.backoffs.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);
             return if leaves { unscheduled_pods(api) } else { Vec::new() };
         }
         let relevant = [&NODES, &PERSISTENT_VOLUME_CLAIMS, &PERSISTENT_VOLUMES, &STORAGE_CLASSES];
-        if relevant.iter().any(|resource| change.is_for_resource(resource)) {
-            return unscheduled_pods(api);
-        }
-        Vec::new()
+        let is_relevant = relevant.iter().any(|resource| change.is_for_resource(resource));
+        if is_relevant { unscheduled_pods(api) } else { Vec::new() }
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
@@ -162,15 +156,14 @@ fn placed_pods(
     let by_name: BTreeMap<&str, &Arc<Value>> =
         nodes.iter().map(|node| (node.name(), node)).collect();
     let all = cluster.list(&PODS, None);
-    all.into_iter()
-        .filter(|pod| !pods::is_finished(pod) && pod.uid() != except.uid())
-        .filter_map(|pod| {
-            let awaited = || node_selected_for_pvcs(cluster, &pod);
-            let node = pods::node_name(&pod).map(str::to_owned).or_else(awaited)?;
-            let node = Arc::clone(by_name.get(node.as_str())?);
-            Some(PodWithNode { pod, node })
-        })
-        .collect()
+    let others = all.into_iter().filter(|pod| !pods::is_finished(pod) && pod.uid() != except.uid());
+    let with_node = |pod: Arc<Value>| {
+        let awaited = || node_selected_for_pvcs(cluster, &pod);
+        let node = pods::node_name(&pod).map(str::to_owned).or_else(awaited)?;
+        let node = Arc::clone(by_name.get(node.as_str())?);
+        Some(PodWithNode { pod, node })
+    };
+    others.filter_map(with_node).collect()
 }
 
 fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<String> {

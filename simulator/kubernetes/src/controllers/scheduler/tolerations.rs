@@ -26,21 +26,16 @@ pub enum TolerationPeriod {
 /// Returns how long the pod tolerates a taint with effect `NoExecute`.
 #[must_use]
 pub fn no_execute_toleration(pod: &Value, taint: &Value) -> TolerationPeriod {
+    use TolerationPeriod::{Forever, Never, Seconds};
     let tolerations = pod.items("/spec/tolerations").iter();
     let matching: Vec<&Value> = tolerations.filter(|it| tolerates(it, taint)).collect();
     if matching.is_empty() {
         let node_failed =
             taint["key"].as_str().is_some_and(|key| NODE_FAILURE_TAINTS.contains(&key));
-        return if node_failed {
-            TolerationPeriod::Seconds(DEFAULT_TOLERATION_SECONDS)
-        } else {
-            TolerationPeriod::Never
-        };
+        return if node_failed { Seconds(DEFAULT_TOLERATION_SECONDS) } else { Never };
     }
     let seconds = matching.iter().filter_map(|toleration| toleration["tolerationSeconds"].as_i64());
-    seconds
-        .min()
-        .map_or(TolerationPeriod::Forever, |seconds| TolerationPeriod::Seconds(seconds.max(0)))
+    seconds.min().map_or(Forever, |seconds| Seconds(seconds.max(0)))
 }
 
 #[must_use]
@@ -79,10 +74,8 @@ mod tests {
         let short =
             json!([{"key": NODE_FAILURE_TAINTS[0], "operator": "Exists", "tolerationSeconds": 5}]);
         assert_eq!(no_execute_toleration(&pod(short), &taint), TolerationPeriod::Seconds(5));
-        assert_eq!(
-            no_execute_toleration(&pod(json!([{"operator": "Exists"}])), &taint),
-            TolerationPeriod::Forever
-        );
+        let tolerates_all = pod(json!([{"operator": "Exists"}]));
+        assert_eq!(no_execute_toleration(&tolerates_all, &taint), TolerationPeriod::Forever);
         let other = json!({"key": "gpu", "effect": "NoExecute"});
         assert_eq!(no_execute_toleration(&pod(json!([])), &other), TolerationPeriod::Never);
     }

@@ -22,10 +22,6 @@ impl PvcRetentionPolicy {
             delete_when_scaled: policy["whenScaled"] == "Delete",
         }
     }
-
-    fn always_retains(self) -> bool {
-        !self.delete_with_set && !self.delete_when_scaled
-    }
 }
 
 /// Whether the PVC is owned by an earlier pod of the same name and will be garbage collected.
@@ -51,28 +47,19 @@ pub(super) fn updated_pvc_owner_references(
     let owners = claim.owners();
     let owned_by = |uid: &str| !uid.is_empty() && owners.iter().any(|owner| owner.uid == uid);
     let (by_set, by_pod) = (owned_by(set.uid()), owned_by(pod_uid));
-    let has_other_controller = !retention.always_retains()
-        && owners
-            .iter()
-            .any(|owner| owner.controller && !is_owner_this_set_or_pod(owner, set, pod_name));
-    let (want_set, want_pod) = if has_other_controller {
-        (false, false)
-    } else {
-        should_set_and_pod_own_pvc(retention, in_range)
-    };
-    let weak = owners
-        .iter()
-        .any(|owner| [set.uid(), pod_uid].contains(&owner.uid.as_str()) && !owner.controller);
+    let is_other = |owner: &Owner| !is_owner_this_set_or_pod(owner, set, pod_name);
+    let may_delete = retention.delete_with_set || retention.delete_when_scaled;
+    let has_other_controller = may_delete && owners.iter().any(|it| it.controller && is_other(it));
+    let want_pod = !has_other_controller && retention.delete_when_scaled && !in_range;
+    let want_set = !has_other_controller && retention.delete_with_set && !want_pod;
+    let own_uids = [set.uid(), pod_uid];
+    let weak = owners.iter().any(|it| own_uids.contains(&it.uid.as_str()) && !it.controller);
     if (by_set, by_pod) == (want_set, want_pod) && (has_other_controller || !weak) {
         return None;
     }
-    let mut references: Vec<Value> = claim
-        .items("/metadata/ownerReferences")
-        .iter()
-        .zip(&owners)
-        .filter(|(_, owner)| !is_owner_this_set_or_pod(owner, set, pod_name))
-        .map(|(reference, _)| reference.clone())
-        .collect();
+    let current = claim.items("/metadata/ownerReferences").iter().zip(&owners);
+    let kept = current.filter(|(_, owner)| is_other(owner));
+    let mut references: Vec<Value> = kept.map(|(reference, _)| reference.clone()).collect();
     if want_set {
         references.push(controller_reference(STATEFUL_SET_KIND.0, STATEFUL_SET_KIND.1, set));
     }
@@ -85,12 +72,6 @@ pub(super) fn updated_pvc_owner_references(
 
 const STATEFUL_SET_KIND: (&str, &str) = ("apps/v1", "StatefulSet");
 const POD_KIND: (&str, &str) = ("v1", "Pod");
-
-fn should_set_and_pod_own_pvc(retention: PvcRetentionPolicy, in_range: bool) -> (bool, bool) {
-    let by_pod = retention.delete_when_scaled && !in_range;
-    let by_set = retention.delete_with_set && !by_pod;
-    (by_set, by_pod)
-}
 
 fn is_owner_this_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool {
     owner_refers_to(owner, STATEFUL_SET_KIND, set.name())
@@ -175,11 +156,9 @@ mod tests {
         let owners = json!([
             {"apiVersion": "x/v1", "kind": "Cluster", "name": "c", "uid": "c", "controller": true},
         ]);
-        assert_eq!(
-            corrected_owner_uids(&set("Delete", "Delete"), &claim(owners.clone()), true),
-            None
-        );
+        let claim = claim(owners);
+        assert_eq!(corrected_owner_uids(&set("Delete", "Delete"), &claim, true), None);
         // A retained claim may have any controller.
-        assert_eq!(corrected_owner_uids(&set("Retain", "Retain"), &claim(owners), true), None);
+        assert_eq!(corrected_owner_uids(&set("Retain", "Retain"), &claim, true), None);
     }
 }

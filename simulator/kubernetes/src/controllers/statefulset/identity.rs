@@ -70,23 +70,19 @@ pub(super) fn repair_identity(set: &Value, pod: &mut Value, ordinal: i64) {
 }
 
 pub(super) fn build_claims(set: &Value, ordinal: i64) -> Vec<Value> {
-    set.items("/spec/volumeClaimTemplates")
-        .iter()
-        .map(|template| {
-            let mut claim = template.clone();
-            claim["apiVersion"] = "v1".into();
-            claim["kind"] = "PersistentVolumeClaim".into();
-            claim["metadata"]["name"] = claim_name(set, template, ordinal).into();
-            claim["metadata"]["namespace"] = set.namespace().into();
-            if let Some(claim) = claim.as_object_mut() {
-                claim.remove("status");
-            }
-            if let Some(selected) = set["spec"]["selector"]["matchLabels"].as_object() {
-                ensure_object_at(&mut claim, &["metadata", "labels"]).extend(selected.clone());
-            }
-            claim
-        })
-        .collect()
+    let build = |template: &Value| {
+        let mut claim = template.clone();
+        claim["apiVersion"] = "v1".into();
+        claim["kind"] = "PersistentVolumeClaim".into();
+        claim["metadata"]["name"] = claim_name(set, template, ordinal).into();
+        claim["metadata"]["namespace"] = set.namespace().into();
+        ensure_object_at(&mut claim, &[]).remove("status");
+        if let Some(selected) = set["spec"]["selector"]["matchLabels"].as_object() {
+            ensure_object_at(&mut claim, &["metadata", "labels"]).extend(selected.clone());
+        }
+        claim
+    };
+    set.items("/spec/volumeClaimTemplates").iter().map(build).collect()
 }
 
 fn set_identity_labels(pod: &mut Value, name: &str, ordinal: i64) {
@@ -96,13 +92,11 @@ fn set_identity_labels(pod: &mut Value, name: &str, ordinal: i64) {
 }
 
 fn pvc_volumes_for_ordinal(set: &Value, ordinal: i64) -> Vec<Value> {
-    set.items("/spec/volumeClaimTemplates")
-        .iter()
-        .map(|template| {
-            let claim = claim_name(set, template, ordinal);
-            json!({"name": template.name(), "persistentVolumeClaim": {"claimName": claim}})
-        })
-        .collect()
+    let volume = |template: &Value| {
+        let claim = claim_name(set, template, ordinal);
+        json!({"name": template.name(), "persistentVolumeClaim": {"claimName": claim}})
+    };
+    set.items("/spec/volumeClaimTemplates").iter().map(volume).collect()
 }
 
 fn set_claim_volumes(set: &Value, pod: &mut Value, ordinal: i64) {

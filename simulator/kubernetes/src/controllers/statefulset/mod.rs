@@ -45,9 +45,8 @@ impl Controller for StatefulSetController {
         if !change.is_for_resource(&PODS) {
             return Vec::new();
         }
-        let mut keys: Vec<ObjectKey> = [Some(&change.object), change.previous.as_ref()]
-            .into_iter()
-            .flatten()
+        let states = [Some(&change.object), change.previous.as_ref()].into_iter().flatten();
+        let mut keys: Vec<ObjectKey> = states
             .filter_map(|pod| Some((pod, pod.controller()?)))
             .filter(|(_, owner)| owner.kind == "StatefulSet")
             .map(|(pod, owner)| ObjectKey::new(pod.namespace(), &owner.name))
@@ -71,11 +70,9 @@ impl Controller for StatefulSetController {
 
 /// Returns the StatefulSets whose selector matches an orphaned pod.
 fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<ObjectKey> {
-    api.list(&STATEFUL_SETS, Some(pod.namespace()))
-        .iter()
-        .filter(|set| selector::selects(&set["spec"]["selector"], &pod["metadata"]["labels"]))
-        .map(|set| ObjectKey::from_object(set))
-        .collect()
+    let mut sets = api.list(&STATEFUL_SETS, Some(pod.namespace()));
+    sets.retain(|set| selector::selects(&set["spec"]["selector"], &pod["metadata"]["labels"]));
+    sets.iter().map(|set| ObjectKey::from_object(set)).collect()
 }
 
 fn adopt_and_release_pods(
@@ -157,23 +154,19 @@ fn ordinals_with_stale_pvc(
     if !claims::PvcRetentionPolicy::from_set(set).delete_when_scaled {
         return BTreeSet::new();
     }
-    spec.ordinals()
-        .filter(|ordinal| !pods.replicas.contains_key(ordinal))
-        .filter(|ordinal| {
-            let name = identity::pod_name(set, *ordinal);
-            existing_claims(cluster, set, *ordinal)
-                .iter()
-                .any(|claim| claims::is_owned_by_earlier_pod(claim, &name, ""))
-        })
-        .collect()
+    let has_stale_pvc = |ordinal: &i64| {
+        let name = identity::pod_name(set, *ordinal);
+        let existing = existing_claims(cluster, set, *ordinal);
+        existing.iter().any(|claim| claims::is_owned_by_earlier_pod(claim, &name, ""))
+    };
+    spec.ordinals().filter(|it| !pods.replicas.contains_key(it)).filter(has_stale_pvc).collect()
 }
 
 fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec<Arc<Value>> {
-    set.items("/spec/volumeClaimTemplates")
-        .iter()
-        .map(|template| identity::claim_name(set, template, ordinal))
-        .filter_map(|name| cluster.get(&PERSISTENT_VOLUME_CLAIMS, set.namespace(), &name))
-        .collect()
+    let templates = set.items("/spec/volumeClaimTemplates").iter();
+    let names = templates.map(|template| identity::claim_name(set, template, ordinal));
+    let find = |name: String| cluster.get(&PERSISTENT_VOLUME_CLAIMS, set.namespace(), &name);
+    names.filter_map(find).collect()
 }
 
 fn execute_step(
@@ -195,9 +188,8 @@ fn execute_step(
             let pod = pods.replicas.get(ordinal).or_else(|| condemned().map(|(_, pod)| pod));
             let Some(pod) = pod else { return Ok(()) };
             apply_claim_retention(cluster, state, *ordinal, pod.uid())?;
-            if matches!(step, StatefulSetAction::Repair(_))
-                && !identity::identity_matches(set, pod, *ordinal)
-            {
+            let repairs = matches!(step, StatefulSetAction::Repair(_));
+            if repairs && !identity::identity_matches(set, pod, *ordinal) {
                 return repair_pod(cluster, set, pod, *ordinal);
             }
             Ok(())
@@ -211,13 +203,10 @@ fn create_pod(
     ordinal: i64,
 ) -> ApiResult {
     let StatefulSetSyncContext { set, spec, revisions, .. } = state;
+    let current_replicas = set["status"]["currentReplicas"].as_i64().unwrap_or(0);
     let current = match spec.partition {
         Some(partition) => ordinal < spec.start + partition,
-        None if spec.rolling => {
-            let current = set["status"]["currentReplicas"].as_i64().unwrap_or(0);
-            ordinal < spec.start + current
-        }
-        None => false,
+        None => spec.rolling && ordinal < spec.start + current_replicas,
     };
     let revision = if current { &revisions.current } else { &revisions.update };
     let pod =
@@ -241,9 +230,8 @@ fn delete_pod(cluster: &mut ControllerClient, set: &Value, name: &str) -> ApiRes
 fn repair_pod(cluster: &mut ControllerClient, set: &Value, pod: &Value, ordinal: i64) -> ApiResult {
     let mut repaired = pod.clone();
     identity::repair_identity(set, &mut repaired, ordinal);
-    let result = ensure_claims(cluster, set, ordinal)
-        .and_then(|()| cluster.update(&PODS, repaired))
-        .map(drop);
+    let claims = ensure_claims(cluster, set, ordinal);
+    let result = claims.and_then(|()| cluster.update(&PODS, repaired)).map(drop);
     record_pod_event(cluster, set, "update", pod.name(), &result);
     result
 }
@@ -285,9 +273,8 @@ fn apply_claim_retention(
     let name = identity::pod_name(set, ordinal);
     for claim in existing_claims(cluster, set, ordinal) {
         let in_range = spec.contains_ordinal(ordinal);
-        if let Some(owners) =
-            claims::updated_pvc_owner_references(&claim, set, &name, pod_uid, in_range)
-        {
+        let owners = claims::updated_pvc_owner_references(&claim, set, &name, pod_uid, in_range);
+        if let Some(owners) = owners {
             let mut claim = (*claim).clone();
             claim["metadata"]["ownerReferences"] = owners.into();
             cluster.update(&PERSISTENT_VOLUME_CLAIMS, claim)?;

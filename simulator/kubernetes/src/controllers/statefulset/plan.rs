@@ -120,9 +120,8 @@ pub(super) fn plan_stateful_set_actions(
     if plan_replicas(spec, pods, stale, now, &mut steps) == NextPodDecision::Wait {
         return steps;
     }
-    steps.extend(
-        pods.condemned.iter().map(|(ordinal, _)| StatefulSetAction::RetainClaims(*ordinal)),
-    );
+    let condemned = pods.condemned.iter();
+    steps.extend(condemned.map(|(ordinal, _)| StatefulSetAction::RetainClaims(*ordinal)));
     if plan_scale_down(spec, pods, now, &mut steps) == NextPodDecision::Wait {
         return steps;
     }
@@ -219,11 +218,8 @@ fn first_unavailable_pod_name<'a>(
     now: Timestamp,
 ) -> Option<&'a str> {
     let condemned = pods.condemned.iter().rev().map(|(_, pod)| pod);
-    pods.replicas
-        .values()
-        .chain(condemned)
-        .find(|pod| is_unavailable(pod, spec, now))
-        .map(|pod| pod.name())
+    let mut all = pods.replicas.values().chain(condemned);
+    all.find(|pod| is_unavailable(pod, spec, now)).map(|pod| pod.name())
 }
 
 /// Picks the pod that a rolling update replaces next: the outdated pod with the highest ordinal. Returns `None` if no
@@ -310,12 +306,8 @@ mod tests {
         let steps =
             plan_stateful_set_actions(&spec, &sorted, "new", &BTreeSet::new(), timestamp_at(60));
         let upkeep = |step: &StatefulSetAction| {
-            matches!(
-                step,
-                StatefulSetAction::Repair(_)
-                    | StatefulSetAction::EnsureClaims(_)
-                    | StatefulSetAction::RetainClaims(_)
-            )
+            use StatefulSetAction::{EnsureClaims, Repair, RetainClaims};
+            matches!(step, Repair(_) | EnsureClaims(_) | RetainClaims(_))
         };
         steps.into_iter().filter(|step| !upkeep(step)).collect()
     }

@@ -47,10 +47,8 @@ pub(super) fn sync_revision_history(
         all.push(Arc::clone(&update));
     }
     let named = set.text("/status/currentRevision");
-    let current = all
-        .iter()
-        .find(|revision| revision.name() == named)
-        .map_or_else(|| Arc::clone(&update), Arc::clone);
+    let current =
+        Arc::clone(all.iter().find(|revision| revision.name() == named).unwrap_or(&update));
     Ok(RevisionHistory { current, update, collisions, all })
 }
 
@@ -71,11 +69,8 @@ pub(super) fn truncate_history(
 ) -> ApiResult {
     let limit = set["spec"]["revisionHistoryLimit"].as_u64().unwrap_or(10);
     let live = [revisions.current.name(), revisions.update.name()];
-    let unused: Vec<&Arc<Value>> = revisions
-        .all
-        .iter()
-        .filter(|revision| !live.contains(&revision.name()) && !used.contains(revision.name()))
-        .collect();
+    let is_unused = |name: &str| !live.contains(&name) && !used.contains(name);
+    let unused: Vec<&Arc<Value>> = revisions.all.iter().filter(|it| is_unused(it.name())).collect();
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     for revision in unused.iter().take(unused.len().saturating_sub(limit)) {
         cluster.delete(&CONTROLLER_REVISIONS, revision)?;
@@ -158,13 +153,9 @@ fn revision_data(set: &Value) -> Value {
 fn hash(data: &Value, collisions: i64) -> String {
     const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let text = format!("{data}{collisions}");
-    let hash = text
-        .bytes()
-        .fold(0x811c_9dc5_u32, |hash, byte| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte));
-    hash.to_string()
-        .bytes()
-        .map(|digit| char::from(HASH_ALPHABET[usize::from(digit) % HASH_ALPHABET.len()]))
-        .collect()
+    let mix = |hash: u32, byte: u8| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte);
+    let letter = |digit: u8| char::from(HASH_ALPHABET[usize::from(digit) % HASH_ALPHABET.len()]);
+    text.bytes().fold(0x811c_9dc5_u32, mix).to_string().bytes().map(letter).collect()
 }
 
 #[cfg(test)]
