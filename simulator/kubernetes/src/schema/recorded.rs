@@ -79,12 +79,10 @@ fn collect_differences(found: &Value, expected: &Value, path: &str, all: &mut Ve
             }
         }
         (Value::Array(a), Value::Array(b)) => {
-            for item in a.iter().filter(|item| !b.contains(item)) {
-                all.push(format!("{path}: unexpected {item}"));
-            }
-            for item in b.iter().filter(|item| !a.contains(item)) {
-                all.push(format!("{path}: missing {item}"));
-            }
+            let unexpected = a.iter().filter(|item| !b.contains(item));
+            all.extend(unexpected.map(|item| format!("{path}: unexpected {item}")));
+            let missing = b.iter().filter(|item| !a.contains(item));
+            all.extend(missing.map(|item| format!("{path}: missing {item}")));
         }
         (a, b) if a != b => all.push(format!("{path}: {a} instead of {b}")),
         _ => {}
@@ -198,9 +196,7 @@ fn drop_admission_fields(object: &mut Value) {
 }
 
 fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str) {
-    let (Some(before), Some(patch)) = (before, step.get("body")) else {
-        return;
-    };
+    let (Some(before), Some(patch)) = (before, step.get("body")) else { return };
     let result = match step["op"].as_str().unwrap() {
         "merge" => Ok(merge_patch(before, patch)),
         "json" => json_patch(before, patch),
@@ -227,11 +223,10 @@ fn keep_fields_present_in(object: &Value, like: &Value) -> Value {
             });
             Value::Object(both.collect())
         }
-        (Value::Array(object), Value::Array(like)) if object.len() == like.len() => object
-            .iter()
-            .zip(like)
-            .map(|(object, like)| keep_fields_present_in(object, like))
-            .collect(),
+        (Value::Array(object), Value::Array(like)) if object.len() == like.len() => {
+            let pairs = object.iter().zip(like);
+            pairs.map(|(object, like)| keep_fields_present_in(object, like)).collect()
+        }
         _ => object.clone(),
     }
 }

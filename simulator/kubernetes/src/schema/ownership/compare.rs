@@ -111,12 +111,8 @@ impl FieldDiffBuilder {
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
         for name in names {
             if let Some(below) = node.field_type(name) {
-                self.visit_child(
-                    PathElement::Field(name.clone()),
-                    old.get(name),
-                    new.get(name),
-                    below,
-                );
+                let element = PathElement::Field(name.clone());
+                self.visit_child(element, old.get(name), new.get(name), below);
             }
         }
     }

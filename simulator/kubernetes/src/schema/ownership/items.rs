@@ -40,19 +40,16 @@ pub(super) fn items_with_path_elements<'a>(
     let list = list.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let (mut items, mut errors) = (Vec::with_capacity(list.len()), Vec::new());
     for (i, item) in list.iter().enumerate() {
-        match item_path_element(node, item) {
+        let element = match &node.shape {
+            MergeShape::Keyed { keys, .. } => path_element_for_keyed_item(keys, item),
+            _ => path_element_for_set_item(item).map_err(str::to_owned),
+        };
+        match element {
             Ok(element) => items.push((element, item)),
             Err(error) => errors.push(format!("element {i}: {error}")),
         }
     }
     if errors.is_empty() { Ok(items) } else { Err(errors) }
-}
-
-fn item_path_element(node: &TypeNode, item: &Value) -> Result<PathElement, String> {
-    match &node.shape {
-        MergeShape::Keyed { keys, .. } => path_element_for_keyed_item(keys, item),
-        _ => path_element_for_set_item(item).map_err(str::to_owned),
-    }
 }
 
 fn path_element_for_keyed_item(keys: &[ListMapKey], item: &Value) -> Result<PathElement, String> {

@@ -77,9 +77,7 @@ pub(super) fn write_managed_fields(object: &mut Value, managers: &ManagedFields)
 
 /// Sets an object's `managedFields` to `entries`. Unlike `write`, allows several entries with the same `ManagerId`.
 pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) {
-    let Some(object) = object.as_object_mut() else {
-        return;
-    };
+    let Some(object) = object.as_object_mut() else { return };
     if entries.is_empty() {
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("managedFields");

@@ -11,6 +11,8 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
+type ListItems<'a> = [(PathElement, &'a Value)];
+
 pub(super) fn merge(live: &Value, applied: &Value, node: &TypeNode) -> Value {
     merge_value(Some(live), Some(applied), node).unwrap_or(Value::Null)
 }
@@ -57,10 +59,7 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
 }
 
 /// Returns the live item identified by `element`, or `None` if it is missing or duplicated.
-fn find_unique_item<'a>(
-    items: &[(PathElement, &'a Value)],
-    element: &PathElement,
-) -> Option<&'a Value> {
+fn find_unique_item<'a>(items: &ListItems<'a>, element: &PathElement) -> Option<&'a Value> {
     let mut twins = items.iter().filter(|(other, _)| other == element);
     match (twins.next(), twins.next()) {
         (Some((_, item)), None) => Some(item),
@@ -73,16 +72,13 @@ enum MergedItemSource {
     Applied(usize),
 }
 
-fn contains_element(items: &[(PathElement, &Value)], element: &PathElement) -> bool {
+fn contains_element(items: &ListItems<'_>, element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
 /// Returns the order of the items after merging the applied list `new` into the live list `old`. Items in `new` keep
 /// their order. An item that is only in `old` is placed before the next item of `old` that is also in `new`.
-fn merged_order(
-    old: &[(PathElement, &Value)],
-    new: &[(PathElement, &Value)],
-) -> Vec<MergedItemSource> {
+fn merged_order(old: &ListItems<'_>, new: &ListItems<'_>) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();
     let mut slots = Vec::with_capacity(old.len() + new.len());

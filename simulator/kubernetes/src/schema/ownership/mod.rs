@@ -81,11 +81,8 @@ pub fn apply(
 
     let previous = managers.remove(&me);
     let set = owned_fields::owned_fields(applied, &schema.root).recursive_difference(&ignored);
-    let mine = ManagedFieldsEntry {
-        set,
-        api_version: manager.api_version.clone(),
-        time: previous.as_ref().and_then(|entry| entry.time),
-    };
+    let time = previous.as_ref().and_then(|entry| entry.time);
+    let mine = ManagedFieldsEntry { set, api_version: manager.api_version.clone(), time };
     managers.insert(me.clone(), mine);
     let merged = merge::merge(live, applied, &schema.root);
     let previous = previous.map(|entry| entry.set).unwrap_or_default();
@@ -152,10 +149,9 @@ pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
 /// Whether `manager` owns the field at `path`, for example `["spec", "replicas"]`.
 #[must_use]
 pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
-    managers::read_managed_fields(object).iter().any(|(identity, entry)| {
-        identity.manager == manager
-            && entry.set.contains(&path::ManagedFieldPath::from_fields(path).0)
-    })
+    let path = path::ManagedFieldPath::from_fields(path);
+    let managers = managers::read_managed_fields(object);
+    managers.iter().any(|(id, entry)| id.manager == manager && entry.set.contains(&path.0))
 }
 
 /// Returns the `managedFields` that an update is applied to: those that the client sent in `new`, or else the old ones.
@@ -206,9 +202,7 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
 
 /// Removes the fields that no manager can own, such as `kind` and `metadata.uid`, from the entry of the manager `id`.
 fn strip_unownable_fields(managers: &mut ManagedFields, id: &ManagerId) {
-    let Some(entry) = managers.get_mut(id) else {
-        return;
-    };
+    let Some(entry) = managers.get_mut(id) else { return };
     let metadata = [
         "name",
         "namespace",

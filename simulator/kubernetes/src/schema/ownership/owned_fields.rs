@@ -29,9 +29,7 @@ fn collect_owned_fields(value: &Value, node: &TypeNode, set: &mut FieldSet) {
 
 fn collect_owned_map_fields(value: &Value, node: &TypeNode, set: &mut FieldSet) {
     for (name, value) in value.as_object().into_iter().flatten() {
-        let Some(below) = node.field_type(name) else {
-            continue;
-        };
+        let Some(below) = node.field_type(name) else { continue };
         let mut child = FieldSet::default();
         collect_owned_fields(value, below, &mut child);
         let empty = value.is_null() || value.as_object().is_some_and(serde_json::Map::is_empty);

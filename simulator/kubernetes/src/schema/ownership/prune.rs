@@ -27,10 +27,8 @@ pub(super) fn prune_unapplied_fields(
     }
     let previous = previous.with_parent_fields(node);
     let everything = owned_fields(merged, node).with_parent_fields(node);
-    let claimed = managers
-        .values()
-        .fold(FieldSet::default(), |all, entry| all.union(&entry.set))
-        .with_parent_fields(node);
+    let claimed = managers.values().fold(FieldSet::default(), |all, entry| all.union(&entry.set));
+    let claimed = claimed.with_parent_fields(node);
 
     // Removing a field also removes nested fields that other managers own. So each removal starts again from the merged
     // object, until the set names exactly the fields to remove.

@@ -36,16 +36,12 @@ fn remove_map_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
 }
 
 fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
-    let Ok(items) = items_with_path_elements(node, Some(value)) else {
-        return value.clone();
-    };
-    let kept: Vec<Value> = items
-        .into_iter()
-        .filter_map(|(element, item)| match gone.children.get(&element) {
-            None => Some(item.clone()),
-            Some(below) if below.member => None,
-            Some(below) => Some(remove_field_set(item, below, node.list_item_type())),
-        })
-        .collect();
+    let Ok(items) = items_with_path_elements(node, Some(value)) else { return value.clone() };
+    let kept = items.into_iter().filter_map(|(element, item)| match gone.children.get(&element) {
+        None => Some(item.clone()),
+        Some(below) if below.member => None,
+        Some(below) => Some(remove_field_set(item, below, node.list_item_type())),
+    });
+    let kept: Vec<Value> = kept.collect();
     if kept.is_empty() { Value::Null } else { Value::Array(kept) }
 }

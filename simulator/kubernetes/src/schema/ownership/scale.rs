@@ -37,11 +37,9 @@ impl<'a> ScaleFieldOwnership<'a> {
         let path = ManagedFieldPath::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
         let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {
-            let entry = ManagedFieldsEntry {
-                set: FieldSet::from_paths([SCALE_REPLICAS_PATH]),
-                api_version: SCALE_API_VERSION.to_owned(),
-                time: entry.time,
-            };
+            let set = FieldSet::from_paths([SCALE_REPLICAS_PATH]);
+            let api_version = SCALE_API_VERSION.to_owned();
+            let entry = ManagedFieldsEntry { set, api_version, time: entry.time };
             (identity.clone().with_api_version(SCALE_API_VERSION), entry)
         };
         managers::write_managed_fields(&mut scale, &owners.map(in_scale).collect());
@@ -67,11 +65,8 @@ impl<'a> ScaleFieldOwnership<'a> {
             !self.known.contains_key(owner) && entry.set.contains(&in_scale.0)
         });
         for (owner, _) in new {
-            let entry = ManagedFieldsEntry {
-                set: replicas.clone(),
-                api_version: api_version.to_owned(),
-                time: None,
-            };
+            let set = replicas.clone();
+            let entry = ManagedFieldsEntry { set, api_version: api_version.to_owned(), time: None };
             entries.push((owner.with_api_version(api_version), entry));
         }
         managers::write_entries(object, entries.iter().map(|(id, it)| (id, it)).collect());

@@ -23,15 +23,13 @@ pub(super) fn check_types(applied: &Value, node: &TypeNode) -> Result<(), TypeMi
 
 fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
     match traversal_kind(node, Some(value)) {
-        TraversalKind::Leaf => check_scalar(value, node, path, errors),
+        TraversalKind::Leaf => {
+            if let MergeShape::Scalar(scalar) = &node.shape {
+                errors.extend(scalar.type_error(value).map(|problem| format!("{path}: {problem}")));
+            }
+        }
         TraversalKind::Map => check_fields(value, node, path, errors),
         TraversalKind::List => check_items(value, node, path, errors),
-    }
-}
-
-fn check_scalar(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
-    if let MergeShape::Scalar(scalar) = &node.shape {
-        errors.extend(scalar.type_error(value).map(|problem| format!("{path}: {problem}")));
     }
 }
 

@@ -37,10 +37,8 @@ pub(super) fn take_fields_from_other_managers(
     if !force && !conflicts.is_empty() {
         return Err(conflicts);
     }
-    for (identity, entry) in managers.iter_mut() {
-        if identity != me {
-            entry.set = entry.set.difference(&changed).difference(&change.removed);
-        }
+    for (_, entry) in managers.iter_mut().filter(|(identity, _)| *identity != me) {
+        entry.set = entry.set.difference(&changed).difference(&change.removed);
     }
     managers.retain(|_, entry| !entry.set.is_empty());
     Ok(())
@@ -62,12 +60,8 @@ pub(super) fn record_update_ownership(
     // Cannot fail, as it is forced.
     let _ = take_fields_from_other_managers(managers, &operation, &change, true);
     let set = change.added_or_modified().recursive_difference(&ignored);
-    let entry = ManagedFieldsEntry {
-        set,
-        api_version: manager.api_version.clone(),
-        time: Some(manager.time),
-    };
-    managers.insert(operation.clone(), entry);
+    let (api_version, time) = (manager.api_version.clone(), Some(manager.time));
+    managers.insert(operation.clone(), ManagedFieldsEntry { set, api_version, time });
     strip_unownable_fields(managers, &operation);
     let Some(mut entry) = managers.remove(&operation).filter(|entry| !entry.set.is_empty()) else {
         return;
@@ -100,21 +94,16 @@ pub(super) fn cap_update_managers(managers: &mut ManagedFields) {
             oldest.insert(identity.api_version.clone(), identity);
             continue;
         };
-        let bucket = ManagerId {
-            manager: "ancient-changes".to_owned(),
-            subresource: String::new(),
-            ..identity.clone()
-        };
+        let manager = "ancient-changes".to_owned();
+        let bucket = ManagerId { manager, subresource: String::new(), ..identity.clone() };
         if !managers.contains_key(&bucket)
             && let Some(entry) = managers.remove(first)
         {
             managers.insert(bucket.clone(), entry);
         }
         if let Some(entry) = managers.remove(&identity) {
-            let ancient = managers.entry(bucket).or_insert_with(|| ManagedFieldsEntry {
-                set: FieldSet::default(),
-                ..entry.clone()
-            });
+            let empty = || ManagedFieldsEntry { set: FieldSet::default(), ..entry.clone() };
+            let ancient = managers.entry(bucket).or_insert_with(empty);
             ancient.set = ancient.set.union(&entry.set);
             ancient.time = entry.time;
         }

@@ -53,22 +53,18 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
 /// Rewrites a JSON patch `copy`, `replace` or `test` of a missing field to treat that field as null, as the real API
 /// server does (`partialDoc.get` in `evanphx/json-patch`). Returns `None` if the operation can be skipped.
 fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
+    use PatchOperation::{Add, Copy, Replace, Test};
     let is_missing = |path: &str| {
         let (parent, field) = path.rsplit_once('/').unwrap_or_default();
         let field = field.replace("~1", "/").replace("~0", "~");
         let parent = object.pointer(parent).and_then(Value::as_object);
         parent.is_some_and(|parent| !parent.contains_key(&field))
     };
+    let add = |path, value| Some(Add(AddOperation { path, value }));
     match operation {
-        PatchOperation::Copy(copy) if is_missing(copy.from.as_str()) => {
-            Some(PatchOperation::Add(AddOperation { path: copy.path, value: Value::Null }))
-        }
-        PatchOperation::Replace(replace) if is_missing(replace.path.as_str()) => {
-            Some(PatchOperation::Add(AddOperation { path: replace.path, value: replace.value }))
-        }
-        PatchOperation::Test(test) if test.value.is_null() && is_missing(test.path.as_str()) => {
-            None
-        }
+        Copy(copy) if is_missing(copy.from.as_str()) => add(copy.path, Value::Null),
+        Replace(replace) if is_missing(replace.path.as_str()) => add(replace.path, replace.value),
+        Test(test) if test.value.is_null() && is_missing(test.path.as_str()) => None,
         other => Some(other),
     }
 }

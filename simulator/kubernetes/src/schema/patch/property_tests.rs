@@ -13,13 +13,15 @@ fn any_value() -> impl Strategy<Value = Value> {
         Just(json!(true)),
         Just(json!([1, {"a": null}])),
     ];
-    leaf.prop_recursive(3, 16, 3, |inner| {
-        btree_map(select(vec!["a", "b", "c"]), inner, 0..3).prop_map(|map| json!(map))
-    })
+    nested_maps_of(leaf)
 }
 
 fn any_merge_patch() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![Just(json!(2)), Just(Value::Null), Just(json!(["y"]))];
+    nested_maps_of(leaf)
+}
+
+fn nested_maps_of(leaf: impl Strategy<Value = Value> + 'static) -> impl Strategy<Value = Value> {
     leaf.prop_recursive(3, 16, 3, |inner| {
         btree_map(select(vec!["a", "b", "c"]), inner, 0..3).prop_map(|map| json!(map))
     })

@@ -83,9 +83,7 @@ fn apply_retain_keys(
     patch: &JsonObject,
     strategy: &PatchStrategy,
 ) -> Result<JsonObject, PatchError> {
-    let Some(keys) = patch.get(RETAIN_KEYS_DIRECTIVE) else {
-        return Ok(live.clone());
-    };
+    let Some(keys) = patch.get(RETAIN_KEYS_DIRECTIVE) else { return Ok(live.clone()) };
     let Some(keys) = keys.as_array() else {
         return unmergeable_error("invalid patch format of retain keys");
     };
@@ -181,9 +179,8 @@ fn merge_items(
         };
         let Some(value) = fields.get(key) else {
             let item = go_format(item);
-            return unmergeable_error(format!(
-                "map: {item} does not contain declared merge key: {key}"
-            ));
+            let why = format!("map: {item} does not contain declared merge key: {key}");
+            return unmergeable_error(why);
         };
         let position = merged.iter().position(|other| other.get(key) == Some(value));
         match (fields.get(PATCH_DIRECTIVE).and_then(Value::as_str), position) {

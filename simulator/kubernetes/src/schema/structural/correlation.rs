@@ -14,9 +14,7 @@ pub(super) fn find_old_list_item<'a>(
     item: &Value,
     list: &Schema,
 ) -> Option<&'a Value> {
-    let ListType::Map(keys) = &list.list else {
-        return None;
-    };
+    let ListType::Map(keys) = &list.list else { return None };
     let same = |other: &&Value| keys.iter().all(|key| other.get(key) == item.get(key));
     old?.as_array()?.iter().find(same)
 }

@@ -10,12 +10,8 @@ pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
     match value {
         Value::Object(fields) => {
             for (name, property) in &schema.properties {
-                let Some(default) = &property.default else {
-                    continue;
-                };
-                let missing =
-                    fields.get(name).is_none_or(|value| value.is_null() && !property.nullable);
-                if missing {
+                let Some(default) = &property.default else { continue };
+                if fields.get(name).is_none_or(|value| value.is_null() && !property.nullable) {
                     fields.insert(name.clone(), default.clone());
                 }
             }

@@ -115,9 +115,7 @@ fn is_uuid(text: &str) -> bool {
 }
 
 fn is_cidr(text: &str) -> bool {
-    let Some((address, bits)) = text.split_once('/') else {
-        return false;
-    };
+    let Some((address, bits)) = text.split_once('/') else { return false };
     let bits: Option<u8> = bits.parse().ok();
     let fits = |most| bits.is_some_and(|bits| bits <= most);
     (address.parse::<Ipv4Addr>().is_ok() && fits(32))

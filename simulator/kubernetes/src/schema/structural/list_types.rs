@@ -26,11 +26,9 @@ pub(super) fn check_unique_list_items(
         Value::Array(items) => {
             let mut errors = validate_list(items, schema, path);
             if let Some(below) = &schema.items {
-                let items = items.iter().enumerate();
-                errors
-                    .extend(items.flat_map(|(i, item)| {
-                        check_unique_list_items(item, below, &path.index(i))
-                    }));
+                for (i, item) in items.iter().enumerate() {
+                    errors.extend(check_unique_list_items(item, below, &path.index(i)));
+                }
             }
             errors
         }

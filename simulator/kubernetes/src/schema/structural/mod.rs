@@ -59,10 +59,9 @@ impl StructuralSchema {
         let mut errors = values::validate(object, old, &self.root);
         let root = FieldPath::root();
         errors.extend(object_meta::validate_embedded(object, &self.root, &root));
-        if old.is_none_or(|old| {
-            list_types::check_unique_list_items(old, &self.root, &root).is_empty()
-        }) {
-            errors.extend(list_types::check_unique_list_items(object, &self.root, &root));
+        let duplicates = |value| list_types::check_unique_list_items(value, &self.root, &root);
+        if old.is_none_or(|old| duplicates(old).is_empty()) {
+            errors.extend(duplicates(object));
         }
         if rules::has_rules(&self.root) {
             if errors.iter().any(FieldError::blocks_cel_rules) {
@@ -83,13 +82,11 @@ mod tests {
 
     #[test]
     fn unmodelled_schema_features_are_rejected() {
-        let rule = |rule: &str| json!([{"rule": rule}]);
+        let rules = json!([{"rule": "self.optMap(x, x)"}]);
+        let with_rule = json!({"type": "string", "x-kubernetes-validations": rules});
         for (schema, what) in [
             (json!({"type": "string", "format": "isbn"}), "the format \"isbn\""),
-            (
-                json!({"type": "string", "x-kubernetes-validations": rule("self.optMap(x, x)")}),
-                "the CEL function \"optMap\"",
-            ),
+            (with_rule, "the CEL function \"optMap\""),
         ] {
             let root = json!({"type": "object", "properties": {"spec": schema}});
             let error = StructuralSchema::from_crd(&root).unwrap_err().to_string();

@@ -47,10 +47,9 @@ fn prune_embedded(value: &mut Value, schema: &Schema, path: &FieldPath, pruned: 
             }
         }
         Value::Array(items) => {
+            let Some(below) = &schema.items else { return };
             for (i, item) in items.iter_mut().enumerate() {
-                if let Some(below) = &schema.items {
-                    prune_embedded(item, below, &path.index(i), pruned);
-                }
+                prune_embedded(item, below, &path.index(i), pruned);
             }
         }
         _ => {}
@@ -89,10 +88,9 @@ pub(super) fn validate_embedded(
             }
         }
         Value::Array(items) => {
+            let Some(below) = &schema.items else { return errors };
             for (i, item) in items.iter().enumerate() {
-                if let Some(schema) = &schema.items {
-                    errors.extend(validate_embedded(item, schema, &path.index(i)));
-                }
+                errors.extend(validate_embedded(item, below, &path.index(i)));
             }
         }
         _ => {}
@@ -101,14 +99,13 @@ pub(super) fn validate_embedded(
 }
 
 fn validate_type_meta_field(value: Option<&Value>, path: &FieldPath) -> Option<FieldError> {
-    let invalid =
-        |value: &Value, why| FieldError::new(path, ErrorKind::Invalid, value.clone(), why);
-    match value {
-        None => Some(FieldError::new(path, ErrorKind::Required, Value::Null, "")),
-        Some(value @ Value::String(text)) if text.is_empty() => {
-            Some(invalid(value, "must not be empty"))
-        }
-        Some(Value::String(_)) => None,
-        Some(value) => Some(invalid(value, "must be a string")),
-    }
+    let Some(value) = value else {
+        return Some(FieldError::new(path, ErrorKind::Required, Value::Null, ""));
+    };
+    let why = match value.as_str() {
+        Some("") => "must not be empty",
+        Some(_) => return None,
+        None => "must be a string",
+    };
+    Some(FieldError::new(path, ErrorKind::Invalid, value.clone(), why))
 }

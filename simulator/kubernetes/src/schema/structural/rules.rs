@@ -33,12 +33,8 @@ pub(super) fn evaluate_cel_rules(
     root: &Schema,
 ) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    let context = RuleEvaluationContext {
-        rules: root,
-        types: root,
-        is_object: true,
-        path: FieldPath::root(),
-    };
+    let path = FieldPath::root();
+    let context = RuleEvaluationContext { rules: root, types: root, is_object: true, path };
     evaluate_rules_recursively(object, old, &context, &mut errors);
     errors
 }
@@ -73,13 +69,8 @@ fn evaluate_rules_recursively(
     };
     errors.extend(context.rules.rules.iter().filter_map(|rule| rule.evaluate(&subject)));
     for rules in &context.rules.all_of {
-        let path = context.path.clone();
-        evaluate_rules_recursively(
-            value,
-            old,
-            &RuleEvaluationContext { rules, path, ..*context },
-            errors,
-        );
+        let branch = RuleEvaluationContext { rules, path: context.path.clone(), ..*context };
+        evaluate_rules_recursively(value, old, &branch, errors);
     }
     match value {
         Value::Array(items) => {

@@ -99,7 +99,7 @@ fn check_type(value: &Value, schema: &Schema, path: &FieldPath) -> Option<FieldE
         Value::Null if schema.nullable => return None,
         Value::Null => "null",
         Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() && !is_integer(number.as_f64()) => "number",
+        Value::Number(number) if number.as_f64().is_some_and(|it| it.fract() != 0.0) => "number",
         Value::Number(_) => "integer",
         Value::String(_) => "string",
         Value::Array(_) => "array",
@@ -114,10 +114,6 @@ fn check_type(value: &Value, schema: &Schema, path: &FieldPath) -> Option<FieldE
     let detail =
         format!("{} in body must be of type {}: \"{found}\"", path.as_str(), names.join(","));
     Some(FieldError::new(path, ErrorKind::TypeInvalid, found, detail))
-}
-
-fn is_integer(number: Option<f64>) -> bool {
-    number.is_some_and(|number| number.fract() == 0.0)
 }
 
 fn check_fields(
@@ -164,12 +160,11 @@ fn check_combinators(
     if !schema.one_of.is_empty() {
         let outcomes: Vec<CheckResults> = schema.one_of.iter().map(check).collect();
         let valid = outcomes.iter().filter(|outcome| outcome.errors.is_empty()).count();
-        let found = match valid {
-            1 => None,
-            0 => Some("Found none valid".to_owned()),
-            n => Some(format!("Found {n} valid alternatives")),
-        };
-        if let Some(found) = found {
+        if valid != 1 {
+            let found = match valid {
+                0 => "Found none valid".to_owned(),
+                n => format!("Found {n} valid alternatives"),
+            };
             let what = format!("validate one and only one schema (oneOf). {found}");
             outcome.errors.push(violation(what));
             if valid == 0 {

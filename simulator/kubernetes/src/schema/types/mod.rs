@@ -54,11 +54,8 @@ impl TypeSchema {
     /// Returns the fallback schema for an unknown kind: maps are merged field by field, and lists are replaced whole.
     #[must_use]
     pub fn deduced() -> Self {
-        Self {
-            root: TypeNode::schemaless(),
-            zero: serde_json::json!({}),
-            status_subresource: false,
-        }
+        let zero = serde_json::json!({});
+        Self { root: TypeNode::schemaless(), zero, status_subresource: false }
     }
 
     /// Sets whether the resource has a `status` subresource. Built-in schemas already have this set.
@@ -146,16 +143,14 @@ impl TypeNode {
     }
 
     pub(super) fn field_type(&self, name: &str) -> Option<&Arc<TypeNode>> {
+        use MergeShape::{Keyed, Leaf, Map, Open, Scalar, Set};
         match &self.shape {
-            MergeShape::Map { fields, rest } => fields.get(name).or(match rest {
+            Map { fields, rest } => fields.get(name).or(match rest {
                 UndeclaredFieldPolicy::Entries(node) => Some(node),
                 UndeclaredFieldPolicy::Closed => None,
             }),
-            MergeShape::Open => Some(&SCHEMALESS_NODE),
-            MergeShape::Leaf
-            | MergeShape::Scalar(_)
-            | MergeShape::Keyed { .. }
-            | MergeShape::Set => None,
+            Open => Some(&SCHEMALESS_NODE),
+            Leaf | Scalar(_) | Keyed { .. } | Set => None,
         }
     }
 

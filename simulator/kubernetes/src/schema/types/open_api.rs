@@ -114,29 +114,24 @@ fn build_property_types(schema: &Value, open: bool) -> BTreeMap<String, Arc<Type
 }
 
 fn additional_fields_policy(schema: &Value, open: bool) -> UndeclaredFieldPolicy {
+    use UndeclaredFieldPolicy::{Closed, Entries};
     match schema.get("additionalProperties") {
-        Some(entries @ Value::Object(_)) => {
-            UndeclaredFieldPolicy::Entries(build_node(entries, open))
-        }
-        Some(Value::Bool(true)) => UndeclaredFieldPolicy::Entries(TypeNode::schemaless()),
-        Some(_) => UndeclaredFieldPolicy::Closed,
+        Some(entries @ Value::Object(_)) => Entries(build_node(entries, open)),
+        Some(Value::Bool(true)) => Entries(TypeNode::schemaless()),
         // A schema that declares no properties allows any.
-        None if open || schema.get("properties").is_none() => {
-            UndeclaredFieldPolicy::Entries(TypeNode::schemaless())
-        }
-        None => UndeclaredFieldPolicy::Closed,
+        None if open || schema.get("properties").is_none() => Entries(TypeNode::schemaless()),
+        _ => Closed,
     }
 }
 
 fn array_shape(schema: &Value, open: bool) -> MergeShape {
     match string_keyword(schema, "x-kubernetes-list-type") {
         Some("set") => MergeShape::Set,
-        Some("map") => MergeShape::Keyed {
-            keys: list_map_keys(schema),
-            item: schema
-                .get("items")
-                .map_or_else(TypeNode::schemaless, |items| build_node(items, open)),
-        },
+        Some("map") => {
+            let keys = list_map_keys(schema);
+            let item = schema.get("items").map(|items| build_node(items, open));
+            MergeShape::Keyed { keys, item: item.unwrap_or_else(TypeNode::schemaless) }
+        }
         _ => MergeShape::Leaf,
     }
 }

@@ -21,8 +21,7 @@ impl KeywordReader<'_> {
     }
 
     fn get_str(&self, keyword: &str) -> Option<&str> {
-        let text = self.fields.get(keyword).and_then(Value::as_str);
-        text.filter(|text| !text.is_empty())
+        self.fields.get(keyword).and_then(Value::as_str).filter(|text| !text.is_empty())
     }
 
     fn get_u64(&self, keyword: &str) -> Option<u64> {
@@ -38,22 +37,12 @@ impl KeywordReader<'_> {
     }
 
     pub(super) fn parse_type(&self) -> SchemaResult<Option<JsonType>> {
-        let Some(name) = self.get_str("type") else {
-            return Ok(None);
-        };
-        let types = [
-            JsonType::Array,
-            JsonType::Boolean,
-            JsonType::Integer,
-            JsonType::Number,
-            JsonType::Object,
-            JsonType::String,
-        ];
+        use JsonType::{Array, Boolean, Integer, Number, Object};
+        let Some(name) = self.get_str("type") else { return Ok(None) };
+        let types = [Array, Boolean, Integer, Number, Object, JsonType::String];
         let kind = types.into_iter().find(|kind| kind.name() == name);
-        let unknown = || {
-            self.path.child_field("type").unsupported_value_error(name, &types.map(JsonType::name))
-        };
-        kind.map(Some).ok_or_else(unknown)
+        let path = self.path.child_field("type");
+        kind.map(Some).ok_or_else(|| path.unsupported_value_error(name, &types.map(JsonType::name)))
     }
 
     pub(super) fn parse_list_type(&self) -> SchemaResult<ListType> {
@@ -107,9 +96,7 @@ impl KeywordReader<'_> {
     }
 
     fn parse_pattern(&self) -> SchemaResult<Option<Regex>> {
-        let Some(pattern) = self.get_str("pattern") else {
-            return Ok(None);
-        };
+        let Some(pattern) = self.get_str("pattern") else { return Ok(None) };
         Regex::new(pattern).map(Some).map_err(|error| {
             let detail = format!("must be a valid regular expression, but isn't: {error}");
             self.path.child_field("pattern").invalid_error(pattern, detail)

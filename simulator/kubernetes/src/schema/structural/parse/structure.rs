@@ -23,12 +23,9 @@ pub(super) fn reject_forbidden_keywords(
                       quadratic";
         return Err(path.child_field("uniqueItems").forbidden_error(detail));
     }
-    match FORBIDDEN_KEYWORDS.iter().find(|keyword| fields.contains_key(**keyword)) {
-        None => Ok(()),
-        Some(name) => {
-            Err(path.child_field(name).forbidden_error(&format!("{name} is not supported")))
-        }
-    }
+    let forbidden = FORBIDDEN_KEYWORDS.iter().find(|keyword| fields.contains_key(**keyword));
+    let Some(name) = forbidden else { return Ok(()) };
+    Err(path.child_field(name).forbidden_error(&format!("{name} is not supported")))
 }
 
 pub(super) fn check_structure(
@@ -79,9 +76,8 @@ fn check_list_map_keys(
     let property = |key: &String| item.and_then(|item| item.properties.get(key));
     if keys.iter().any(|key| property(key).is_none()) {
         let detail = "entries must all be names of item properties";
-        return Err(path
-            .child_field("x-kubernetes-list-map-keys")
-            .invalid_error(keys.to_vec(), detail));
+        let path = path.child_field("x-kubernetes-list-map-keys");
+        return Err(path.invalid_error(keys.to_vec(), detail));
     }
     let required = |key: &String| item.is_some_and(|item| item.limits.required.contains(key));
     let missing = keys.iter().find(|key| {
@@ -91,18 +87,12 @@ fn check_list_map_keys(
     let Some(key) = missing else { return Ok(()) };
     let detail = "this property is in x-kubernetes-list-map-keys, so it must have a default or be \
                   a required property";
-    Err(path
-        .child_field("items")
-        .child_field("properties")
-        .key(key)
-        .child_field("default")
-        .required_error(detail))
+    let key_path = path.child_field("items").child_field("properties").key(key);
+    Err(key_path.child_field("default").required_error(detail))
 }
 
 fn check_default_is_valid(schema: &Schema, path: &SchemaPath) -> SchemaResult<()> {
-    let Some(default) = &schema.default else {
-        return Ok(());
-    };
+    let Some(default) = &schema.default else { return Ok(()) };
     let mut filled = default.clone();
     defaults::apply_defaults(&mut filled, schema);
     match values::validate(&filled, None, schema).into_iter().next() {

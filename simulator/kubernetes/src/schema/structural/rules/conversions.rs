@@ -96,8 +96,7 @@ fn to_int(value: Value) -> Result<Value, ExecutionError> {
         Value::Float(number) if number.abs() < 9.2e18 => Value::Int(number as i64),
         Value::Float(_) => return Err(overflows()),
         Value::String(ref text) => {
-            let number = text.parse().map_err(|_| conversion_error("int", &value))?;
-            Value::Int(number)
+            Value::Int(text.parse().map_err(|_| conversion_error("int", &value))?)
         }
         // Seconds since 1970.
         Value::Timestamp(time) => Value::Int(time.timestamp()),

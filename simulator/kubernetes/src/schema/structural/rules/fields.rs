@@ -54,14 +54,8 @@ fn infer_schema<'a>(
             }
         }
         Expr::List(list) => list.elements.iter().try_for_each(|expr| visit(expr).map(drop))?,
-        Expr::Comprehension(loop_) => {
-            let parts = [
-                &loop_.iter_range,
-                &loop_.accu_init,
-                &loop_.loop_cond,
-                &loop_.loop_step,
-                &loop_.result,
-            ];
+        Expr::Comprehension(it) => {
+            let parts = [&it.iter_range, &it.accu_init, &it.loop_cond, &it.loop_step, &it.result];
             parts.into_iter().try_for_each(|expr| visit(expr).map(drop))?;
         }
         _ => {}

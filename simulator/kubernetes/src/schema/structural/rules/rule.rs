@@ -140,9 +140,7 @@ impl Rule {
 
     fn failure_message(&self, context: &Context<'_>) -> String {
         let computed = self.message_expression.as_ref().and_then(|expression| {
-            let Ok(CelValue::String(text)) = expression.execute(context) else {
-                return None;
-            };
+            let Ok(CelValue::String(text)) = expression.execute(context) else { return None };
             let text = text.trim();
             let usable = !text.is_empty() && !text.contains('\n') && text.len() <= 5 * 1024;
             usable.then(|| text.to_owned())
@@ -209,14 +207,13 @@ fn field_path_for_errors(path: &str) -> String {
 
 /// Translates common evaluation errors to the messages of the API server's CEL evaluator.
 fn upstream_error_message(error: &ExecutionError) -> String {
+    use ExecutionError::{DivisionByZero, IndexOutOfBounds, NoSuchKey, Overflow, RemainderByZero};
     match error {
-        ExecutionError::NoSuchKey(key) => format!("no such key: {key}"),
-        ExecutionError::IndexOutOfBounds(CelValue::Int(index)) => {
-            format!("index out of bounds: {index}")
-        }
-        ExecutionError::DivisionByZero(_) => "division by zero".to_owned(),
-        ExecutionError::RemainderByZero(_) => "modulus by zero".to_owned(),
-        ExecutionError::Overflow(..) => "integer overflow".to_owned(),
+        NoSuchKey(key) => format!("no such key: {key}"),
+        IndexOutOfBounds(CelValue::Int(index)) => format!("index out of bounds: {index}"),
+        DivisionByZero(_) => "division by zero".to_owned(),
+        RemainderByZero(_) => "modulus by zero".to_owned(),
+        Overflow(..) => "integer overflow".to_owned(),
         other => other.to_string(),
     }
 }

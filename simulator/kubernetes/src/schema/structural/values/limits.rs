@@ -58,15 +58,14 @@ impl ValueConstraints {
         if let Some(NumericBound { value: max, exclusive }) = self.maximum {
             let above = value > max || (exclusive && value >= max);
             let or_equal = if exclusive { "" } else { " or equal to" };
-            outcome
-                .record_check_result(above.then(|| error(format!("be less than{or_equal} {max}"))));
+            let too_large = || error(format!("be less than{or_equal} {max}"));
+            outcome.record_check_result(above.then(too_large));
         }
         if let Some(NumericBound { value: min, exclusive }) = self.minimum {
             let below = value < min || (exclusive && value <= min);
             let or_equal = if exclusive { "" } else { " or equal to" };
-            outcome.record_check_result(
-                below.then(|| error(format!("be greater than{or_equal} {min}"))),
-            );
+            let too_small = || error(format!("be greater than{or_equal} {min}"));
+            outcome.record_check_result(below.then(too_small));
         }
     }
 
