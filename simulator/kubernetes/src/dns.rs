@@ -157,10 +157,8 @@ fn parse_service(object: &Value) -> Option<ServiceRecord> {
 fn parse_endpoint_slice(object: &Value) -> Option<EndpointSliceRecord> {
     let service = object.label("kubernetes.io/service-name")?;
     let mut endpoints = Vec::new();
-    for endpoint in object.items("/endpoints") {
-        if endpoint["conditions"]["ready"] == false {
-            continue;
-        }
+    let listed = object.items("/endpoints").iter();
+    for endpoint in listed.filter(|endpoint| endpoint["conditions"]["ready"] != false) {
         let hostname = endpoint["hostname"].as_str().map(str::to_owned);
         let ips = endpoint.items("/addresses").iter().filter_map(|it| it.as_str()?.parse().ok());
         endpoints.extend(ips.map(|ip| (ip, hostname.clone())));

@@ -70,24 +70,22 @@ impl Firewall {
         if self.policies.is_empty() || from == to.ip() {
             return true;
         }
-        let Some(pod) = self.pod_by_ip(to.ip()) else {
-            return true;
-        };
+        let Some(pod) = self.pod_by_ip(to.ip()) else { return true };
         if self.nodes.get(&from).is_some_and(|node| node == pod.text("/spec/nodeName")) {
             return true;
         }
         let labels = &pod["metadata"]["labels"];
-        let mut selecting = self.policies.values().filter(|policy| {
+        let selecting = self.policies.values().filter(|policy| {
             let spec = &policy["spec"];
             let is_for_ingress = spec.items("/policyTypes").iter().any(|it| it == "Ingress");
             let in_namespace = policy.namespace() == pod.namespace();
             in_namespace && is_for_ingress && selects(&spec["podSelector"], labels)
         });
-        let Some(first) = selecting.next() else {
+        let mut selecting = selecting.peekable();
+        if selecting.peek().is_none() {
             return true;
-        };
-        let mut all = std::iter::once(first).chain(selecting);
-        all.any(|policy| {
+        }
+        selecting.any(|policy| {
             let mut rules = policy.items("/spec/ingress").iter();
             rules.any(|rule| {
                 rule_matches_port(rule, to.port()) && self.rule_matches_source(rule, policy, from)
@@ -141,9 +139,7 @@ fn rule_matches_port(rule: &Value, port: u16) -> bool {
 }
 
 fn is_in_cidr(ip: IpAddr, block: &str) -> bool {
-    let Some((network, length)) = block.split_once('/') else {
-        return false;
-    };
+    let Some((network, length)) = block.split_once('/') else { return false };
     let (Ok(network), Ok(length)) = (network.parse::<IpAddr>(), length.parse::<u32>()) else {
         return false;
     };
@@ -170,9 +166,8 @@ mod tests {
     fn firewall(rules: &Value) -> Firewall {
         let mut api = ApiServer::new(1);
         let now = Timestamp::UNIX_EPOCH;
-        for (name, ip, app) in
-            [("a", MEMBER, "etcd"), ("b", OTHER_MEMBER, "etcd"), ("c", UNRELATED_POD, "x")]
-        {
+        let pods = [("a", MEMBER, "etcd"), ("b", OTHER_MEMBER, "etcd"), ("c", UNRELATED_POD, "x")];
+        for (name, ip, app) in pods {
             let pod = json!({
                 "metadata": {"name": name, "namespace": "default", "labels": {"app": app}},
                 "spec": {"nodeName": format!("node-{name}"), "containers": [{"name": "c", "image": "i"}]},

@@ -135,17 +135,15 @@ impl Meta for Value {
     }
 
     fn owners(&self) -> Vec<Owner> {
-        self.items("/metadata/ownerReferences")
-            .iter()
-            .map(|entry| Owner {
-                api_version: entry.text("/apiVersion").to_owned(),
-                kind: entry.text("/kind").to_owned(),
-                name: entry.text("/name").to_owned(),
-                uid: entry.text("/uid").to_owned(),
-                controller: entry["controller"].as_bool().unwrap_or_default(),
-                blocks_deletion: entry["blockOwnerDeletion"].as_bool().unwrap_or_default(),
-            })
-            .collect()
+        let owners = self.items("/metadata/ownerReferences").iter().map(|entry| Owner {
+            api_version: entry.text("/apiVersion").to_owned(),
+            kind: entry.text("/kind").to_owned(),
+            name: entry.text("/name").to_owned(),
+            uid: entry.text("/uid").to_owned(),
+            controller: entry["controller"].as_bool().unwrap_or_default(),
+            blocks_deletion: entry["blockOwnerDeletion"].as_bool().unwrap_or_default(),
+        });
+        owners.collect()
     }
 
     fn controller(&self) -> Option<Owner> {
@@ -221,9 +219,7 @@ pub fn add_finalizer(object: &mut Value, finalizer: &str) {
 }
 
 pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
-    let Some(list) = object["metadata"]["finalizers"].as_array_mut() else {
-        return;
-    };
+    let Some(list) = object["metadata"]["finalizers"].as_array_mut() else { return };
     list.retain(|entry| entry != finalizer);
     if list.is_empty()
         && let Some(metadata) = object["metadata"].as_object_mut()
@@ -234,10 +230,7 @@ pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
 
 /// Returns the JSON object at `path`, creating it and its parents if they are missing.
 pub fn ensure_object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String, Value> {
-    let mut here = value;
-    for field in path {
-        here = &mut here[*field];
-    }
+    let here = path.iter().fold(value, |parent, field| &mut parent[*field]);
     if !here.is_object() {
         *here = Value::Object(Map::new());
     }
@@ -255,9 +248,8 @@ mod tests {
     #[test]
     fn a_condition_keeps_its_time_until_its_status_changes() {
         let mut conditions = Vec::new();
-        for (second, status, reason, since) in
-            [(1, "False", "A", 1), (2, "False", "B", 1), (3, "True", "C", 3)]
-        {
+        let steps = [(1, "False", "A", 1), (2, "False", "B", 1), (3, "True", "C", 3)];
+        for (second, status, reason, since) in steps {
             let condition = json!({"type": "Ready", "status": status, "reason": reason});
             set_condition(&mut conditions, condition, timestamp_at(second));
             assert_eq!(conditions.len(), 1);

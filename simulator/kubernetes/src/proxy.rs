@@ -57,17 +57,10 @@ impl Proxy {
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {
         self.table.apply_due_updates(now);
         let found = self.table.services.iter().find(|(_, service)| service.ip == ip);
-        let Some((key, service)) = found else {
-            return Route::Direct;
-        };
-        let Some(name) = service.ports.get(&port) else {
-            return Route::Refused;
-        };
-        let endpoints: BTreeSet<SocketAddr> = self
-            .table
-            .slices
-            .values()
-            .filter(|slice| slice.service == *key)
+        let Some((key, service)) = found else { return Route::Direct };
+        let Some(name) = service.ports.get(&port) else { return Route::Refused };
+        let slices = self.table.slices.values().filter(|slice| slice.service == *key);
+        let endpoints: BTreeSet<SocketAddr> = slices
             .filter_map(|slice| Some((slice, *slice.ports.get(name)?)))
             .flat_map(|(slice, port)| slice.ips.iter().map(move |ip| SocketAddr::new(*ip, port)))
             .collect();
@@ -96,21 +89,16 @@ fn port_number(value: &Value) -> Option<u16> {
 fn parse_service(object: &Value) -> Option<ServiceRoutes> {
     let ip = object.text("/spec/clusterIP").parse().ok()?;
     let entry = |port: &Value| Some((port_number(&port["port"])?, port.text("/name").to_owned()));
-    Some(ServiceRoutes {
-        ip,
-        ports: object.items("/spec/ports").iter().filter_map(entry).collect(),
-    })
+    let ports = object.items("/spec/ports").iter().filter_map(entry).collect();
+    Some(ServiceRoutes { ip, ports })
 }
 
 fn parse_endpoint_slice(object: &Value) -> Option<EndpointSliceRoutes> {
     let service = object.label("kubernetes.io/service-name")?;
-    let ips = object
-        .items("/endpoints")
-        .iter()
-        .filter(|endpoint| endpoint["conditions"]["ready"] != false)
-        .flat_map(|endpoint| endpoint.items("/addresses"))
-        .filter_map(|address| address.as_str()?.parse().ok())
-        .collect();
+    let endpoints = object.items("/endpoints").iter();
+    let ready = endpoints.filter(|endpoint| endpoint["conditions"]["ready"] != false);
+    let addresses = ready.flat_map(|endpoint| endpoint.items("/addresses"));
+    let ips = addresses.filter_map(|address| address.as_str()?.parse().ok()).collect();
     let entry = |port: &Value| Some((port.text("/name").to_owned(), port_number(&port["port"])?));
     let ports = object.items("/ports").iter().filter_map(entry).collect();
     Some(EndpointSliceRoutes { service: ObjectKey::new(object.namespace(), service), ips, ports })

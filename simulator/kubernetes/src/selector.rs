@@ -8,13 +8,10 @@ use serde_json::Value;
 /// Whether `selector` (with `matchLabels` and `matchExpressions`) selects `labels`.
 #[must_use]
 pub fn selects(selector: &Value, labels: &Value) -> bool {
-    if !selector.is_object() {
-        return false;
-    }
-    matches_all(&selector["matchLabels"], labels)
-        && selector["matchExpressions"]
-            .as_array()
-            .is_none_or(|list| list.iter().all(|entry| matches_expression(entry, labels)))
+    let mut expressions = selector["matchExpressions"].as_array().into_iter().flatten();
+    selector.is_object()
+        && matches_all(&selector["matchLabels"], labels)
+        && expressions.all(|entry| matches_expression(entry, labels))
 }
 
 /// Whether `labels` contains every key-value pair of `required`, such as a Service's selector.

@@ -36,16 +36,14 @@ impl Backoff {
 
     /// Records that a failure from the time `failed` is being retried at `now`. This lengthens the next back-off delay.
     pub fn record_retry(&mut self, failed: Timestamp, now: Timestamp) {
-        let pause = self
-            .unexpired_entry(failed)
-            .map_or(INITIAL_BACKOFF_DELAY, |entry| (entry.pause * 2).min(MAX_BACKOFF_DELAY));
+        let doubled = |entry: &BackoffEntry| (entry.pause * 2).min(MAX_BACKOFF_DELAY);
+        let pause = self.unexpired_entry(failed).map_or(INITIAL_BACKOFF_DELAY, doubled);
         self.entry = Some(BackoffEntry { pause, updated: now });
     }
 
     fn unexpired_entry(&self, failed: Timestamp) -> Option<&BackoffEntry> {
-        self.entry
-            .as_ref()
-            .filter(|entry| failed.duration_since(entry.updated) <= BACKOFF_RESET_PERIOD)
+        let entry = self.entry.as_ref()?;
+        (failed.duration_since(entry.updated) <= BACKOFF_RESET_PERIOD).then_some(entry)
     }
 }
 
@@ -80,9 +78,7 @@ mod tests {
         assert!(backoff.delay_if_backing_off(timestamp_at(600), timestamp_at(600)).is_some());
         assert!(backoff.delay_if_backing_off(timestamp_at(601), timestamp_at(601)).is_none());
         backoff.record_retry(timestamp_at(601), timestamp_at(601));
-        assert_eq!(
-            backoff.delay_if_backing_off(timestamp_at(602), timestamp_at(602)),
-            Some(INITIAL_BACKOFF_DELAY)
-        );
+        let delay = backoff.delay_if_backing_off(timestamp_at(602), timestamp_at(602));
+        assert_eq!(delay, Some(INITIAL_BACKOFF_DELAY));
     }
 }

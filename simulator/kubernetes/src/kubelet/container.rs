@@ -125,9 +125,7 @@ impl ContainerWorker {
         message: String,
         at: Timestamp,
     ) {
-        let ActualContainerState::Running { id, since } = self.state else {
-            return;
-        };
+        let ActualContainerState::Running { id, since } = self.state else { return };
         let exit = ContainerExit { id, code, cause, message, started: since, finished: at };
         self.state = ActualContainerState::Exited(exit);
         self.kill_at = None;
@@ -139,21 +137,17 @@ impl ContainerWorker {
     }
 
     pub(super) fn update_reported_state(&mut self, now: Timestamp) {
+        use ActualContainerState::{Exited, Fresh, Running};
         let state = match (&self.state, &self.blocked) {
-            (ActualContainerState::Running { id, since }, _) => {
-                ReportedState::Running { id: *id, since: *since }
+            (Running { id, since }, _) => ReportedState::Running { id: *id, since: *since },
+            (Exited(ended), None) => ReportedState::Terminated(ended.clone()),
+            (Fresh, None) => container_creating_status().state,
+            (_, Some(WaitingReason { reason, message })) => {
+                ReportedState::Waiting { reason: reason.clone(), message: message.clone() }
             }
-            (ActualContainerState::Exited(ended), None) => ReportedState::Terminated(ended.clone()),
-            (ActualContainerState::Fresh, None) => container_creating_status().state,
-            (_, Some(blocked)) => ReportedState::Waiting {
-                reason: blocked.reason.clone(),
-                message: blocked.message.clone(),
-            },
         };
         let last = match (&self.state, &state) {
-            (ActualContainerState::Exited(ended), ReportedState::Waiting { .. }) => {
-                Some(ended.clone())
-            }
+            (Exited(ended), ReportedState::Waiting { .. }) => Some(ended.clone()),
             _ => self.last.clone(),
         };
         if self.reported.state != state && matches!(state, ReportedState::Running { .. }) {
@@ -170,9 +164,7 @@ impl ContainerWorker {
     pub(super) fn reported_status(&self) -> ContainerView {
         let mut view = self.reported.clone();
         let running = match view.state {
-            ReportedState::Running { id, .. } if self.running_container_id() == Some(id) => {
-                Some(id)
-            }
+            ReportedState::Running { id, .. } => self.running_container_id().filter(|it| *it == id),
             _ => None,
         };
         view.started = running.is_some_and(|id| self.is_started(id));
@@ -183,13 +175,10 @@ impl ContainerWorker {
 
     /// Returns the container's exit if the kubelet has observed it and not restarted the container yet.
     pub(super) fn observed_exit(&self) -> Option<&ContainerExit> {
-        match (&self.state, &self.reported.state) {
-            (ActualContainerState::Exited(ended), ReportedState::Terminated(seen))
-                if ended == seen =>
-            {
-                Some(ended)
-            }
-            (ActualContainerState::Exited(ended), ReportedState::Waiting { .. }) => Some(ended),
+        let ActualContainerState::Exited(ended) = &self.state else { return None };
+        match &self.reported.state {
+            ReportedState::Terminated(seen) if ended == seen => Some(ended),
+            ReportedState::Waiting { .. } => Some(ended),
             _ => None,
         }
     }
@@ -205,15 +194,10 @@ impl ContainerWorker {
 
     /// Returns the container to probe, or `None` if it is not running or the kubelet has not yet seen it start.
     pub(super) fn probe_target(&self, terminating: bool) -> Option<ProbeTarget> {
-        let ReportedState::Running { id, since } = self.reported.state else {
-            return None;
-        };
-        (self.running_container_id() == Some(id)).then(|| ProbeTarget {
-            container: id,
-            running_since: since,
-            started: self.is_started(id),
-            terminating,
-        })
+        let ReportedState::Running { id, since } = self.reported.state else { return None };
+        let started = self.is_started(id);
+        let target = ProbeTarget { container: id, running_since: since, started, terminating };
+        (self.running_container_id() == Some(id)).then_some(target)
     }
 
     /// Triggers the readiness probe immediately, as the kubelet does whenever it writes the status of a started
@@ -221,10 +205,8 @@ impl ContainerWorker {
     pub(super) fn trigger_readiness_probe(&mut self, now: Timestamp) {
         let view = self.reported_status();
         if view.started && !view.ready {
-            for probe in &mut self.probes {
-                if probe.purpose == ProbeKind::Readiness {
-                    probe.trigger_now(now);
-                }
+            for probe in self.probes.iter_mut().filter(|it| it.purpose == ProbeKind::Readiness) {
+                probe.trigger_now(now);
             }
         }
     }

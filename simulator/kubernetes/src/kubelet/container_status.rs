@@ -11,7 +11,6 @@ use crate::{
     runtime::ContainerId,
 };
 
-/// The reason a container terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TerminationCause {
     /// The process exited or was killed.
@@ -138,11 +137,9 @@ mod tests {
     #[test]
     fn status_reports_state_last_termination_and_restart_count() {
         let at = |second| Timestamp::from_second(second).unwrap();
+        let reason = "CrashLoopBackOff".to_owned();
         let crashing = ContainerView {
-            state: ReportedState::Waiting {
-                reason: "CrashLoopBackOff".to_owned(),
-                message: String::new(),
-            },
+            state: ReportedState::Waiting { reason, message: String::new() },
             last: Some(ContainerExit {
                 id: ContainerId(1),
                 code: 1,

@@ -155,12 +155,8 @@ impl Kubelets {
         if !change.is_for_resource(&PODS) {
             return;
         }
-        let Some(node) = pods::node_name(&change.object) else {
-            return;
-        };
-        let Some(kubelet) = self.nodes.get_mut(node) else {
-            return;
-        };
+        let Some(node) = pods::node_name(&change.object) else { return };
+        let Some(kubelet) = self.nodes.get_mut(node) else { return };
         let location =
             PodLocation { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
         let at = now + self.draw.sample_delay(self.timings.kubelet);
@@ -213,10 +209,8 @@ impl Kubelets {
         let named =
             |worker: &&PodWorker| worker.pod.namespace() == namespace && worker.pod.name() == pod;
         let workers = self.nodes.values().flat_map(|kubelet| kubelet.pods.values());
-        let found = workers
-            .filter(named)
-            .max_by_key(|worker| !worker.removed)
-            .and_then(|worker| worker.containers.iter().find(|run| run.name == container));
+        let worker = workers.filter(named).max_by_key(|worker| !worker.removed);
+        let found = worker.and_then(|it| it.containers.iter().find(|run| run.name == container));
         found.map_or(ContainerRuns::default(), |worker| ContainerRuns {
             latest: worker.latest_container_id(),
             previous: worker.previous_container_id(),
@@ -239,9 +233,7 @@ impl Kubelets {
         node: &str,
         power: NodePowerState,
     ) {
-        let Some(kubelet) = self.nodes.get_mut(node) else {
-            return;
-        };
+        let Some(kubelet) = self.nodes.get_mut(node) else { return };
         let before = std::mem::replace(&mut kubelet.power, power);
         kubelet.rebooted |= power == NodePowerState::Off;
         let rebooted = power.is_kubelet_running() && std::mem::take(&mut kubelet.rebooted);
@@ -300,9 +292,7 @@ impl Kubelets {
     ) {
         let (RuntimeEvent::Exited { container, .. } | RuntimeEvent::Probed { container, .. }) =
             observation;
-        let Some(location) = self.running.get(&container).cloned() else {
-            return;
-        };
+        let Some(location) = self.running.get(&container).cloned() else { return };
         if let Some(kubelet) = self.nodes.get_mut(&location.node)
             && kubelet.power == NodePowerState::KubeletDown
         {
@@ -312,11 +302,8 @@ impl Kubelets {
         self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
             match &observation {
                 RuntimeEvent::Exited { container, code, out_of_memory, at } => {
-                    let cause = if *out_of_memory {
-                        TerminationCause::OutOfMemory
-                    } else {
-                        TerminationCause::Exited
-                    };
+                    use TerminationCause::{Exited, OutOfMemory};
+                    let cause = if *out_of_memory { OutOfMemory } else { Exited };
                     worker.handle_exit(*container, *code, cause, *at, context);
                 }
                 RuntimeEvent::Probed { container, token, result } => {
@@ -336,9 +323,7 @@ impl Kubelets {
         location: &PodLocation,
         work: impl FnOnce(&mut PodWorker, &mut PodContext),
     ) {
-        let Some(kubelet) = self.nodes.get_mut(&location.node) else {
-            return;
-        };
+        let Some(kubelet) = self.nodes.get_mut(&location.node) else { return };
         if !kubelet.power.is_kubelet_running() {
             return;
         }
@@ -356,9 +341,7 @@ impl Kubelets {
         };
         let uid = &location.pod_uid;
         if !kubelet.pods.contains_key(uid) {
-            let Some(pod) = find_pod(context.cluster.api(), uid, &location.node) else {
-                return;
-            };
+            let Some(pod) = find_pod(context.cluster.api(), uid, &location.node) else { return };
             kubelet.pods.insert(uid.clone(), PodWorker::new(pod, &mut context));
         }
         let worker = kubelet.pods.get_mut(uid).expect("inserted above if it was missing");

@@ -131,10 +131,8 @@ impl PodWorker {
 
     /// Forgets all probe attempts in flight. Called when the kubelet restarts, because their results may never arrive.
     pub(super) fn abandon_probe_attempts(&mut self) {
-        for container in &mut self.containers {
-            for probe in &mut container.probes {
-                probe.abandon_attempt();
-            }
+        for probe in self.containers.iter_mut().flat_map(|container| &mut container.probes) {
+            probe.abandon_attempt();
         }
     }
 
@@ -230,11 +228,8 @@ impl PodWorker {
             return;
         }
         self.write_status(context);
-        let again = if self.has_container_unable_to_start() {
-            SYNC_RETRY_DELAY
-        } else {
-            context.timings.sync
-        };
+        let is_blocked = self.has_container_unable_to_start();
+        let again = if is_blocked { SYNC_RETRY_DELAY } else { context.timings.sync };
         if self.stage != PodStage::Finished {
             self.sync_at = Some(context.sample_time_after(again));
         }
@@ -276,22 +271,16 @@ impl PodWorker {
     /// Updates the files of mounted ConfigMaps and Secrets to their current contents.
     fn refresh_mounted_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
-        let Ok(fresh) =
-            volumes::resolve_volumes(context.cluster.api(), &self.pod, &self.addresses(context))
-        else {
-            return;
-        };
+        let (api, addresses) = (context.cluster.api(), self.addresses(context));
+        let Ok(fresh) = volumes::resolve_volumes(api, &self.pod, &addresses) else { return };
         if fresh == self.volumes {
             return;
         }
         self.volumes = fresh;
         for (index, worker) in self.containers.iter().enumerate() {
             let spec = self.container_spec(index);
-            let (Some(id), Ok(mounts)) =
-                (worker.running_container_id(), volumes::container_mounts(spec, &self.volumes))
-            else {
-                continue;
-            };
+            let Some(id) = worker.running_container_id() else { continue };
+            let Ok(mounts) = volumes::container_mounts(spec, &self.volumes) else { continue };
             for (path, volume) in mounts {
                 if let Volume::Files(files) = volume
                     && volumes::receives_updates(spec, &path)
@@ -355,10 +344,9 @@ impl PodWorker {
     pub(super) fn remove_sandbox(&mut self, context: &mut PodContext) -> bool {
         let had_sandbox = std::mem::take(&mut self.sandbox);
         if had_sandbox {
-            let runs = self
-                .containers
-                .iter()
-                .flat_map(|it| [it.latest_container_id(), it.previous_container_id()]);
+            let workers = self.containers.iter();
+            let runs =
+                workers.flat_map(|it| [it.latest_container_id(), it.previous_container_id()]);
             let ended = runs.flatten().map(|id| (id, context.runtime.logs(id)));
             self.logs.extend(ended.filter(|(_, lines)| !lines.is_empty()));
             context.runtime.remove_sandbox(self.pod.uid());
@@ -371,24 +359,20 @@ impl PodWorker {
     }
 
     pub(super) fn addresses(&self, context: &PodContext) -> PodAddresses {
-        PodAddresses {
-            pod_ip: self.ip.map(|ip| ip.to_string()).unwrap_or_default(),
-            host_ip: context.node.ip.clone(),
-        }
+        let pod_ip = self.ip.map(|ip| ip.to_string()).unwrap_or_default();
+        PodAddresses { pod_ip, host_ip: context.node.ip.clone() }
     }
 }
 
 fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
     let unusable = find_unsupported_feature(pod);
-    let inits = pod.items("/spec/initContainers").iter();
-    inits
-        .chain(pod.items("/spec/containers"))
-        .map(|spec| match &unusable {
-            Some(why) => ContainerWorker::new_blocked(spec, why),
-            None => ContainerWorker::new(spec, now)
-                .unwrap_or_else(|why| ContainerWorker::new_blocked(spec, &why)),
-        })
-        .collect()
+    let specs = pod.items("/spec/initContainers").iter().chain(pod.items("/spec/containers"));
+    let workers = specs.map(|spec| match &unusable {
+        Some(why) => ContainerWorker::new_blocked(spec, why),
+        None => ContainerWorker::new(spec, now)
+            .unwrap_or_else(|why| ContainerWorker::new_blocked(spec, &why)),
+    });
+    workers.collect()
 }
 
 fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {
@@ -403,11 +387,9 @@ fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {
     if spec["hostNetwork"] == true {
         return Some(UnsupportedSpec::NotModelled("hostNetwork"));
     }
-    let hooks = pod.items("/spec/containers").iter();
-    hooks
-        .map(|container| &container["lifecycle"])
-        .any(|lifecycle| lifecycle.as_object().is_some_and(|hooks| !hooks.is_empty()))
-        .then_some(UnsupportedSpec::NotModelled("lifecycle hooks"))
+    let mut hooks = pod.items("/spec/containers").iter().map(|it| it["lifecycle"].as_object());
+    let has_hooks = hooks.any(|hooks| hooks.is_some_and(|hooks| !hooks.is_empty()));
+    has_hooks.then_some(UnsupportedSpec::NotModelled("lifecycle hooks"))
 }
 
 fn hostname(pod: &Value) -> &str {

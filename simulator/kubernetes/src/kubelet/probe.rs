@@ -164,17 +164,15 @@ fn resolve_port(
         ports.iter().find(|entry| entry["name"] == *port)?["containerPort"].as_u64()
     };
     let number = port.as_u64().or_else(|| port.as_str()?.parse().ok()).or_else(named);
-    number.and_then(|number| u16::try_from(number).ok()).ok_or_else(|| UnsupportedSpec::NoPort {
-        probe,
-        port: port.as_str().unwrap_or_default().to_owned(),
-    })
+    let name = port.as_str().unwrap_or_default();
+    let missing = || UnsupportedSpec::NoPort { probe, port: name.to_owned() };
+    number.and_then(|number| u16::try_from(number).ok()).ok_or_else(missing)
 }
 
 /// The state of the probed container when a probe is due.
 #[derive(Clone, Copy, Debug)]
 pub struct ProbeTarget {
     pub container: ContainerId,
-    /// The time at which the container started.
     pub running_since: Timestamp,
     /// Whether the container has passed its startup probe, or has none.
     pub started: bool,
@@ -264,12 +262,8 @@ impl Probe {
             return None;
         }
         self.in_flight = None;
-        if self.last == Some(success) {
-            self.streak += 1;
-        } else {
-            self.last = Some(success);
-            self.streak = 1;
-        }
+        self.streak = if self.last == Some(success) { self.streak + 1 } else { 1 };
+        self.last = Some(success);
         let needed = if success { self.settings.successes } else { self.settings.failures };
         if self.streak < needed {
             return None;
@@ -318,12 +312,8 @@ mod tests {
     }
 
     fn target(container: u64, since: i64) -> ProbeTarget {
-        ProbeTarget {
-            container: ContainerId(container),
-            running_since: timestamp_at(since),
-            started: true,
-            terminating: false,
-        }
+        let (container, running_since) = (ContainerId(container), timestamp_at(since));
+        ProbeTarget { container, running_since, started: true, terminating: false }
     }
 
     fn http_get_spec(more: Value) -> Value {
@@ -382,16 +372,11 @@ mod tests {
 
     #[test]
     fn a_verdict_needs_consecutive_results_up_to_the_threshold() {
-        let spec = http_get_spec(
-            json!({"failureThreshold": 3, "successThreshold": 2, "periodSeconds": 1}),
-        );
-        let mut probe = probe(ProbeKind::Readiness, spec);
+        let settings = json!({"failureThreshold": 3, "successThreshold": 2, "periodSeconds": 1});
+        let mut probe = probe(ProbeKind::Readiness, http_get_spec(settings));
         let mut verdicts = Vec::new();
         // A new container starts as not ready, so initial failures do not change the verdict.
-        for (second, success) in
-            [true, true, false, false, true, false, false, false].into_iter().enumerate()
-        {
-            let second = i64::try_from(second).unwrap();
+        for (second, success) in (0..).zip([true, true, false, false, true, false, false, false]) {
             assert!(probe.start_attempt(target(1, 0), 1, timestamp_at(second)));
             verdicts.push(probe.finish_attempt(1, success));
         }

@@ -21,9 +21,7 @@ impl Kubelets {
         for observation in runtime.observe() {
             self.handle_runtime_event(api, runtime, notes, now, observation);
         }
-        let Some(kubelet) = self.nodes.remove(node) else {
-            return;
-        };
+        let Some(kubelet) = self.nodes.remove(node) else { return };
         for (pod_uid, worker) in kubelet.pods {
             if worker.has_sandbox() {
                 runtime.remove_sandbox(&pod_uid);

@@ -139,16 +139,10 @@ impl PodWorker {
         }
         let now = context.now();
         let spec = self.container_spec(index).clone();
+        let reason = "CreateContainerConfigError";
         let container = match self.build_container(&spec, context) {
             Ok(container) => container,
-            Err(why) => {
-                return self.mark_container_start_blocked(
-                    index,
-                    "CreateContainerConfigError",
-                    why,
-                    context,
-                );
-            }
+            Err(why) => return self.mark_container_start_blocked(index, reason, why, context),
         };
         match context.runtime.start(self.pod.uid(), &container) {
             Ok(id) => {
@@ -194,26 +188,21 @@ impl PodWorker {
         context: &mut PodContext,
     ) {
         if failed.reason != "ErrImagePull" {
-            return self.mark_container_start_blocked(
-                index,
-                &failed.reason,
-                failed.message,
-                context,
-            );
+            let StartFailed { reason, message } = failed;
+            return self.mark_container_start_blocked(index, &reason, message, context);
         }
         let now = context.now();
         let container = &mut self.containers[index];
         container.pull.record_retry(now, now);
         container.pull_failed = Some((image.to_owned(), now));
-        let name = container.name.clone();
-        let pulling = format!("Pulling image {image:?}");
-        context.cluster.record_container_event(&self.pod, &name, ("Normal", "Pulling"), &pulling);
-        let message = format!("Failed to pull image {image:?}: {}", failed.message);
-        context.cluster.record_container_event(&self.pod, &name, ("Warning", "Failed"), &message);
-        let error = "Error: ErrImagePull".to_owned();
-        context.cluster.record_container_event(&self.pod, &name, ("Warning", "Failed"), &error);
-        self.containers[index].blocked =
-            Some(WaitingReason { reason: failed.reason, message: failed.message });
+        for (event, text) in [
+            (("Normal", "Pulling"), format!("Pulling image {image:?}")),
+            (("Warning", "Failed"), format!("Failed to pull image {image:?}: {}", failed.message)),
+            (("Warning", "Failed"), "Error: ErrImagePull".to_owned()),
+        ] {
+            context.cluster.record_container_event(&self.pod, &container.name, event, &text);
+        }
+        container.blocked = Some(WaitingReason { reason: failed.reason, message: failed.message });
         self.schedule_retry(index, context);
         self.relist_at = Some(context.next_relist_time());
     }
@@ -245,9 +234,7 @@ impl PodWorker {
         let now = context.now();
         let terminating = self.is_terminating();
         let container = &mut self.containers[index];
-        let Some(target) = container.probe_target(terminating) else {
-            return false;
-        };
+        let Some(target) = container.probe_target(terminating) else { return false };
         for probe in &mut container.probes {
             if probe.next_attempt_time().is_none_or(|at| at > now) {
                 continue;
@@ -269,15 +256,11 @@ impl PodWorker {
         at: Timestamp,
         context: &mut PodContext,
     ) {
-        let Some(index) = self.container_index(id) else {
-            return;
-        };
+        let Some(index) = self.container_index(id) else { return };
         let key = (self.pod.namespace(), self.pod.name());
         let (spec, written) = (self.container_spec(index), context.runtime.last_words(id));
-        let message =
-            termination::termination_message(spec, self.containers.len(), code, written, || {
-                context.runtime.logs(id)
-            });
+        let (count, logs) = (self.containers.len(), || context.runtime.logs(id));
+        let message = termination::termination_message(spec, count, code, written, logs);
         let container = &mut self.containers[index];
         let name = &container.name;
         context.cluster.trace(format_args!("exit {code} of {}/{} {name}", key.0, key.1));
@@ -299,15 +282,11 @@ impl PodWorker {
         result: &Result<u16, String>,
         context: &mut PodContext,
     ) {
-        let Some(index) = self.container_index(id) else {
-            return;
-        };
+        let Some(index) = self.container_index(id) else { return };
         let addresses = self.addresses(context);
         let container = &mut self.containers[index];
-        let Some(probe) = container.probes.iter_mut().find(|probe| probe.is_waiting_for(token))
-        else {
-            return;
-        };
+        let waiting = container.probes.iter_mut().find(|probe| probe.is_waiting_for(token));
+        let Some(probe) = waiting else { return };
         let purpose = probe.purpose;
         let success = matches!(result, Ok(200..400));
         let verdict = probe.finish_attempt(token, success);

@@ -25,9 +25,7 @@ impl PodWorker {
         let until = context.now() + self.grace_period();
         for container in &mut self.containers {
             container.start_at = None;
-            let Some(id) = container.running_container_id() else {
-                continue;
-            };
+            let Some(id) = container.running_container_id() else { continue };
             match container.kill_at {
                 Some(at) => container.kill_at = Some(at.min(until)),
                 None => {

@@ -183,13 +183,9 @@ fn readiness_condition(pod: &Value, view: &PodView, phase: &str) -> (bool, &'sta
         "Failed" => return (false, "PodFailed", String::new()),
         _ => {}
     }
-    let unready: Vec<&str> = pod
-        .items("/spec/containers")
-        .iter()
-        .zip(&view.containers)
-        .filter(|(_, container)| !container.ready)
-        .map(|(container, _)| container.text("/name"))
-        .collect();
+    let containers = pod.items("/spec/containers").iter().zip(&view.containers);
+    let unready = containers.filter(|(_, container)| !container.ready);
+    let unready: Vec<&str> = unready.map(|(spec, _)| spec.text("/name")).collect();
     if unready.is_empty() {
         return (true, "", String::new());
     }

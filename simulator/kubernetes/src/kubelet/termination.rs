@@ -29,11 +29,8 @@ pub(super) fn termination_message(
             return String::new();
         }
         let lines = log();
-        let mut text = String::new();
-        for line in &lines[lines.len().saturating_sub(MAX_LOG_LINES)..] {
-            text.push_str(line);
-            text.push('\n');
-        }
+        let tail = &lines[lines.len().saturating_sub(MAX_LOG_LINES)..];
+        let text = tail.iter().flat_map(|line| [line.as_str(), "\n"]).collect();
         last_bytes(text, MAX_LOG_FALLBACK_BYTES)
     } else {
         last_bytes(written, MAX_TERMINATION_LOG_BYTES)

@@ -40,15 +40,14 @@ pub fn resolve_volumes(
     pod: &Value,
     addresses: &PodAddresses,
 ) -> Result<BTreeMap<String, Volume>, MountError> {
-    pod.items("/spec/volumes")
-        .iter()
-        .map(|volume| {
-            let name = volume.text("/name");
-            resolve_volume(api, pod, volume, addresses)
-                .map(|content| (name.to_owned(), content))
-                .map_err(|why| MountError { volume: name.to_owned(), why })
-        })
-        .collect()
+    let volumes = pod.items("/spec/volumes").iter().map(|volume| {
+        let name = volume.text("/name").to_owned();
+        match resolve_volume(api, pod, volume, addresses) {
+            Ok(content) => Ok((name, content)),
+            Err(why) => Err(MountError { volume: name, why }),
+        }
+    });
+    volumes.collect()
 }
 
 /// Returns the contents of a container's volume mounts, by mount path.
@@ -71,9 +70,7 @@ pub(super) fn container_mounts_with_env(
 ) -> Result<BTreeMap<String, Volume>, String> {
     let mut mounts = BTreeMap::new();
     for mount in container.items("/volumeMounts") {
-        let Some(volume) = volumes.get(mount.text("/name")) else {
-            continue;
-        };
+        let Some(volume) = volumes.get(mount.text("/name")) else { continue };
         let path = mount.text("/mountPath").trim_end_matches('/');
         let sub_path = match mount["subPathExpr"].as_str() {
             Some(expression) => expand_variables(expression, variables),
@@ -99,9 +96,7 @@ pub(super) fn container_mounts_with_env(
 
 /// Mounts `content` as the file `path`, by adding it to the [`Volume::Files`] mounted at the parent directory.
 fn mount_single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Option<&Vec<u8>>) {
-    let Some((folder, name)) = path.rsplit_once('/') else {
-        return;
-    };
+    let Some((folder, name)) = path.rsplit_once('/') else { return };
     let around =
         mounts.entry(folder.to_owned()).or_insert_with(|| Volume::Files(FileContents::new()));
     if let (Volume::Files(files), Some(content)) = (around, content) {
@@ -224,9 +219,8 @@ fn downward_api_files(
 }
 
 fn persistent_volume(api: &ApiServer, pod: &Value, claim: &str) -> Result<Volume, String> {
-    let found = api
-        .get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), claim)
-        .ok_or_else(|| format!("persistentvolumeclaims \"{claim}\" not found"))?;
+    let found = api.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), claim);
+    let found = found.ok_or_else(|| format!("persistentvolumeclaims \"{claim}\" not found"))?;
     let volume = found.text("/spec/volumeName");
     if volume.is_empty() || found.text("/status/phase") != "Bound" {
         return Err(format!("PVC {}/{claim} is not bound", pod.namespace()));

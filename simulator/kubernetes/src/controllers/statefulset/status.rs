@@ -49,12 +49,10 @@ pub(super) fn compute_status<'a>(
         "collisionCount": revisions.collisions,
     });
     // The API server omits these fields when they are zero.
-    for (field, count) in
-        [("readyReplicas", ready), ("currentReplicas", current), ("updatedReplicas", updated)]
-    {
-        if count != 0 {
-            status[field] = count.into();
-        }
+    let counts =
+        [("readyReplicas", ready), ("currentReplicas", current), ("updatedReplicas", updated)];
+    for (field, count) in counts.into_iter().filter(|(_, count)| *count != 0) {
+        status[field] = count.into();
     }
     if !set["status"]["conditions"].is_null() {
         status["conditions"] = set["status"]["conditions"].clone();
@@ -108,14 +106,12 @@ mod tests {
     #[test]
     fn pods_are_counted_by_readiness_availability_and_revision() {
         let status = status_at(&set(), &[pod("old", 0), pod("new", 95)], 100);
-        assert_eq!(
-            status,
-            json!({
-                "observedGeneration": 4, "replicas": 2, "readyReplicas": 2, "availableReplicas": 1,
-                "currentReplicas": 1, "updatedReplicas": 1, "currentRevision": "old",
-                "updateRevision": "new", "collisionCount": 0,
-            })
-        );
+        let expected = json!({
+            "observedGeneration": 4, "replicas": 2, "readyReplicas": 2, "availableReplicas": 1,
+            "currentReplicas": 1, "updatedReplicas": 1, "currentRevision": "old",
+            "updateRevision": "new", "collisionCount": 0,
+        });
+        assert_eq!(status, expected);
     }
 
     #[test]

@@ -101,11 +101,10 @@ impl Controller for VolumeBinder {
         };
         let volume = claim.text("/spec/volumeName");
         if volume.is_empty() {
-            return if claim.is_terminating() {
-                Ok(Requeue::No)
-            } else {
-                self.provision_volume(cluster, &claim)
-            };
+            if claim.is_terminating() {
+                return Ok(Requeue::No);
+            }
+            return self.provision_volume(cluster, &claim);
         }
         match cluster.get(&PERSISTENT_VOLUMES, "", volume) {
             Some(volume) => bind_claim_to_volume(cluster, &claim, &volume),

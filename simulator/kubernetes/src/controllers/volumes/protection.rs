@@ -38,9 +38,8 @@ impl Controller for VolumeProtectionController {
             return vec![ObjectKey::from_object(object)];
         }
         if change.is_for_resource(&PODS) && (change.deleted || pods::is_finished(object)) {
-            return pods::claim_names(object)
-                .map(|name| ObjectKey::new(object.namespace(), name))
-                .collect();
+            let claims = pods::claim_names(object);
+            return claims.map(|name| ObjectKey::new(object.namespace(), name)).collect();
         }
         Vec::new()
     }
