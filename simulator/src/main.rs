@@ -80,8 +80,7 @@ struct ServeArgs {
 
 fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
-    let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = match runtime {
+    let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return print_error_and_fail(format_args!("start a runtime: {error}")),
     };
@@ -118,14 +117,9 @@ fn run_serve(runtime: &Runtime, flags: ServeArgs) -> ExitCode {
         seed: flags.seed,
         verbose: flags.verbose,
     };
-    match runtime.block_on(serve_with_hosts_file(
-        &options,
-        flags.hosts.as_deref(),
-        &mut io::stdout(),
-    )) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => print_error_and_fail(failure),
-    }
+    let hosts = flags.hosts.as_deref();
+    let result = runtime.block_on(serve_with_hosts_file(&options, hosts, &mut io::stdout()));
+    result.map_or_else(print_error_and_fail, |()| ExitCode::SUCCESS)
 }
 
 fn run_etcd(runtime: &Runtime, member: EtcdMemberArgs) -> ExitCode {

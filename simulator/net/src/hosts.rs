@@ -73,14 +73,8 @@ impl Hosts {
         };
         let id = HostId(table.next);
         table.next += 1;
-        let host = Host {
-            name: name.to_owned(),
-            ip,
-            boot: 1,
-            removed: false,
-            waiting: Vec::new(),
-            roots: Vec::new(),
-        };
+        let (waiting, roots) = (Vec::new(), Vec::new());
+        let host = Host { name: name.to_owned(), ip, boot: 1, removed: false, waiting, roots };
         table.hosts.insert(id, host);
         table.by_address.insert(ip, id);
         Ok(id)

@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use crate::clock::Clock;
 pub use crate::compat::trace::*;
 
-/// One entry of the trace.
 #[derive(Clone, Debug)]
 pub struct TraceLine {
     /// The zero-based position in the trace.
@@ -47,16 +46,14 @@ impl Trace {
         Self { clock, inner: Arc::new(Mutex::new(record)) }
     }
 
-    /// Appends one line.
     pub fn record(&self, who: impl Display, what: impl Display) {
         let at = self.clock.elapsed();
         let mut record = self.inner.lock();
         let line =
             TraceLine { ordinal: record.next, at, who: who.to_string(), what: what.to_string() };
         let text = format!("{} {} {}\n", at.as_micros(), line.who, line.what);
-        record.hash = text
-            .bytes()
-            .fold(record.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME));
+        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
+        record.hash = text.bytes().fold(record.hash, mix);
         record.next += 1;
         if record.lines.len() == record.keep {
             record.lines.pop_front();

@@ -58,11 +58,9 @@ impl Images for EtcdImages {
         let seed = self.seed.derive(&format!("{label} start {}", self.starts)).0;
         let ContainerLaunchSpec { env, files, disks, .. } = program;
         let launch = etcd::LaunchOptions { argv, env, files, disks, version, seed, label };
-        let net = Arc::clone(&self.net);
-        let resolver = Arc::new(PodHostsResolver {
-            own: own_name.map(|name| (name, net.ip(host))),
-            dns: Arc::clone(&self.resolver),
-        });
+        let (net, dns) = (Arc::clone(&self.net), Arc::clone(&self.resolver));
+        let own = own_name.map(|name| (name, net.ip(host)));
+        let resolver = Arc::new(PodHostsResolver { own, dns });
         let running = etcd::launch(net, resolver, host, self.clock, self.trace.clone(), launch);
         Ok(Box::new(EtcdProcess(running)))
     }

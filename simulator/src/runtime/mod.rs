@@ -16,6 +16,7 @@ mod volumes;
 
 use std::{
     collections::BTreeMap,
+    io,
     net::{IpAddr, SocketAddr},
     sync::Arc,
     time::Duration,
@@ -111,12 +112,10 @@ impl SimRuntime {
         images: impl Images + 'static,
         wake: Arc<Notify>,
     ) -> Self {
+        let mesh = image_repository(MESH_IMAGE).to_owned();
         let inner = RuntimeState {
             images: Box::new(images),
-            stand_ins: BTreeMap::from([(
-                image_repository(MESH_IMAGE).to_owned(),
-                ImageSubstitute::Idles,
-            )]),
+            stand_ins: BTreeMap::from([(mesh, ImageSubstitute::Idles)]),
             registry_down: false,
             pods: BTreeMap::new(),
             containers: BTreeMap::new(),
@@ -299,9 +298,7 @@ impl SimRuntime {
 
 impl ContainerRuntime for SimRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
-        let error = |error: std::io::Error| {
-            start_failed_error("FailedCreatePodSandBox", &error.to_string())
-        };
+        let error = |why: io::Error| start_failed_error("FailedCreatePodSandBox", &why.to_string());
         let mut inner = self.inner.lock();
         if !inner.nodes.contains_key(&sandbox.node) {
             let node = self.net.add_host(&sandbox.node).map_err(error)?;

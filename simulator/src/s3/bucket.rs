@@ -30,7 +30,6 @@ pub enum UploadRule {
     Encryption,
 }
 
-/// An in-memory S3 bucket.
 #[derive(Clone, Debug, Default)]
 pub struct Bucket {
     name: String,
@@ -58,19 +57,20 @@ impl S3Response {
         self
     }
 
+    fn with_xml_body(self, body: String) -> Self {
+        Self { body: body.into(), ..self.with_header(CONTENT_TYPE, "application/xml") }
+    }
+
     fn from_xml(kind: &str, content: &str) -> Self {
         let namespace = "http://s3.amazonaws.com/doc/2006-03-01/";
         let body = format!("<{kind} xmlns=\"{namespace}\">{content}</{kind}>");
-        Self {
-            body: body.into(),
-            ..Self::new(StatusCode::OK).with_header(CONTENT_TYPE, "application/xml")
-        }
+        Self::new(StatusCode::OK).with_xml_body(body)
     }
 
     #[must_use]
     pub fn from_error(status: StatusCode, code: &str, message: &str) -> Self {
         let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
-        Self { body: body.into(), ..Self::new(status).with_header(CONTENT_TYPE, "application/xml") }
+        Self::new(status).with_xml_body(body)
     }
 }
 
@@ -235,10 +235,8 @@ impl Bucket {
         let total = object.content.len();
         let range = headers.get(RANGE).and_then(|range| range.to_str().ok());
         let range = range.and_then(|range| parse_range(range, total));
-        let (status, from, to) = match range {
-            Some((from, to)) => (StatusCode::PARTIAL_CONTENT, from, to),
-            None => (StatusCode::OK, 0, total),
-        };
+        let status = if range.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
+        let (from, to) = range.unwrap_or((0, total));
         let content = object.content.slice(from..to);
         let modified = object.modified.to_zoned(TimeZone::UTC);
         let mut response = S3Response::new(status)
@@ -333,16 +331,9 @@ fn percent_decode(text: &str) -> String {
     while let [first, after @ ..] = rest {
         let hex = after.get(..2).and_then(|hex| std::str::from_utf8(hex).ok());
         let byte = hex.and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        match byte.filter(|_| *first == b'%') {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = &after[2..];
-            }
-            None => {
-                bytes.push(*first);
-                rest = after;
-            }
-        }
+        let escaped = byte.filter(|_| *first == b'%');
+        bytes.push(escaped.unwrap_or(*first));
+        rest = if escaped.is_some() { &after[2..] } else { after };
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -133,7 +133,6 @@ impl S3 {
         for (name, value) in reply.headers {
             response = response.header(name, value);
         }
-        let response = response.body(Full::new(reply.body));
-        response.map_err(io::Error::other)
+        response.body(Full::new(reply.body)).map_err(io::Error::other)
     }
 }

@@ -118,10 +118,7 @@ impl StandaloneClusters {
 }
 
 fn wait_for_exit(name: String, running: ProcessHandle) -> BoxFuture<ExitedMember> {
-    Box::pin(async move {
-        let exit = running.exited().await;
-        ExitedMember { name, exit }
-    })
+    Box::pin(async move { ExitedMember { name, exit: running.exited().await } })
 }
 
 /// Returns the etcd flags that statically bootstrap this member.
@@ -130,7 +127,7 @@ fn member_bootstrap_flags(token: &str, member: usize, addresses: &[IpAddr]) -> V
     let listed: Vec<String> =
         peers.map(|(index, ip)| format!("m{index}=http://{ip}:2380")).collect();
     let own = addresses[member];
-    [
+    let flags = [
         ("name", format!("m{member}")),
         ("data-dir", "/data/etcd".to_owned()),
         ("listen-client-urls", format!("http://{own}:2379")),
@@ -139,10 +136,8 @@ fn member_bootstrap_flags(token: &str, member: usize, addresses: &[IpAddr]) -> V
         ("initial-advertise-peer-urls", format!("http://{own}:2380")),
         ("initial-cluster", listed.join(",")),
         ("initial-cluster-token", token.to_owned()),
-    ]
-    .into_iter()
-    .map(|(flag, value)| format!("--{flag}={value}"))
-    .collect()
+    ];
+    flags.into_iter().map(|(flag, value)| format!("--{flag}={value}")).collect()
 }
 
 #[cfg(test)]

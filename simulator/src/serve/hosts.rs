@@ -52,11 +52,8 @@ impl HostsFile {
         if self.written.as_ref() == Some(&names) {
             return Ok(());
         }
-        let text = format!(
-            "{GENERATED_FILE_HEADER}\n{}\n{}",
-            self.system_hosts,
-            format_hosts_file_lines(&names)
-        );
+        let lines = format_hosts_file_lines(&names);
+        let text = format!("{GENERATED_FILE_HEADER}\n{}\n{}", self.system_hosts, lines);
         self.overwrite(&text)
             .map_err(|source| HostsFileError { path: self.path.clone(), source })?;
         self.written = Some(names);

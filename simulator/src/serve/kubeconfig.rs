@@ -49,9 +49,7 @@ pub fn write_kubeconfig(path: &Path, address: SocketAddr) -> Result<(), Kubeconf
 
 /// Removes the kubeconfig at `path` if this program wrote it.
 pub fn remove_generated_kubeconfig(path: &Path) {
-    let ours =
-        fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_FILE_HEADER));
-    if ours {
+    if fs::read_to_string(path).is_ok_and(|present| present.starts_with(GENERATED_FILE_HEADER)) {
         // A leftover file is harmless: clients just fail to connect.
         let _ = fs::remove_file(path);
     }

@@ -12,8 +12,8 @@ use etcd_client::{Client, Error};
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, memory::InMemory,
-    path::Path,
+    ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result as StoreResult,
+    memory::InMemory, path::Path,
 };
 use operator::{
     Dial,
@@ -87,11 +87,9 @@ impl Images for EtcdAndAgentImages {
         let (disks, interceptor) = (start.program.disks, self.interceptor.get().cloned());
         let files = start.program.files;
         let volume_wrapper = self.volume_wrapper.get().cloned();
+        let dialer = PodDialer { connector: connector.clone(), interceptor: interceptor.clone() };
         let context = AgentContext {
-            etcd: Arc::new(PodDialer {
-                connector: connector.clone(),
-                interceptor: interceptor.clone(),
-            }),
+            etcd: Arc::new(dialer),
             http: http_client(connector),
             folder: Arc::new(move |path| {
                 if path.trim_end_matches('/') == KEYS_MOUNT {
@@ -124,6 +122,8 @@ impl Images for EtcdAndAgentImages {
     }
 }
 
+type DialFuture<'a> = BoxFuture<'a, Result<Client, Error>>;
+
 struct PodDialer {
     connector: Connector,
     interceptor: Option<Arc<dyn Interceptor>>,
@@ -154,26 +154,18 @@ impl PodDialer {
 }
 
 impl Dial for PodDialer {
-    fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
+    fn dial(&self, host: &str, port: u16) -> DialFuture<'_> {
         let host = host.to_owned();
         Box::pin(async move { self.connect_member(&host, port, None).await })
     }
 
-    fn dial_tls(
-        &self,
-        host: &str,
-        port: u16,
-        tls: &TlsClient,
-    ) -> BoxFuture<'_, Result<Client, Error>> {
+    fn dial_tls(&self, host: &str, port: u16, tls: &TlsClient) -> DialFuture<'_> {
         let (host, tls) = (host.to_owned(), tls.clone());
         Box::pin(async move { self.connect_member(&host, port, Some(tls)).await })
     }
 }
 
-fn open_volume(
-    disks: &BTreeMap<String, Disk>,
-    path: &str,
-) -> object_store::Result<Arc<dyn ObjectStore>> {
+fn open_volume(disks: &BTreeMap<String, Disk>, path: &str) -> StoreResult<Arc<dyn ObjectStore>> {
     let disk = disks.get(path.trim_end_matches('/'));
     let disk = disk.ok_or_else(|| object_store::Error::NotFound {
         path: path.to_owned(),
@@ -186,7 +178,7 @@ fn open_volume(
 fn open_secret_volume(
     files: &BTreeMap<String, Vec<u8>>,
     path: &str,
-) -> object_store::Result<Arc<dyn ObjectStore>> {
+) -> StoreResult<Arc<dyn ObjectStore>> {
     let (folder, above) = (InMemory::new(), format!("{path}/"));
     for (file, content) in files {
         if let Some(name) = file.strip_prefix(&above) {
@@ -216,7 +208,7 @@ impl ObjectStore for DiskObjectStore {
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
-    ) -> object_store::Result<PutResult> {
+    ) -> StoreResult<PutResult> {
         self.0.non_etcd_files().put_opts(location, payload, options).await
     }
 
@@ -224,22 +216,18 @@ impl ObjectStore for DiskObjectStore {
         &self,
         location: &Path,
         options: PutMultipartOptions,
-    ) -> object_store::Result<Box<dyn MultipartUpload>> {
+    ) -> StoreResult<Box<dyn MultipartUpload>> {
         self.0.non_etcd_files().put_multipart_opts(location, options).await
     }
 
-    async fn get_opts(
-        &self,
-        location: &Path,
-        options: GetOptions,
-    ) -> object_store::Result<GetResult> {
+    async fn get_opts(&self, location: &Path, options: GetOptions) -> StoreResult<GetResult> {
         self.0.non_etcd_files().get_opts(location, options).await
     }
 
     fn delete_stream(
         &self,
-        locations: BoxStream<'static, object_store::Result<Path>>,
-    ) -> BoxStream<'static, object_store::Result<Path>> {
+        locations: BoxStream<'static, StoreResult<Path>>,
+    ) -> BoxStream<'static, StoreResult<Path>> {
         let disk = self.0.clone();
         let locations = locations.map(move |location| {
             let location = location?;
@@ -251,7 +239,7 @@ impl ObjectStore for DiskObjectStore {
         self.0.non_etcd_files().delete_stream(locations.boxed())
     }
 
-    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, object_store::Result<ObjectMeta>> {
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, StoreResult<ObjectMeta>> {
         let files = self.0.non_etcd_files().list(prefix);
         let dirs = self.0.data_dirs().into_iter().map(|dir| {
             Ok(ObjectMeta {
@@ -263,23 +251,18 @@ impl ObjectStore for DiskObjectStore {
             })
         });
         let prefix = prefix.cloned().unwrap_or_default();
-        let below = move |it: &object_store::Result<ObjectMeta>| {
+        let below = move |it: &StoreResult<ObjectMeta>| {
             it.as_ref().is_ok_and(|it| it.location.prefix_matches(&prefix))
         };
         let dirs: Vec<_> = dirs.filter(below).collect();
         futures::stream::iter(dirs).chain(files).boxed()
     }
 
-    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> object_store::Result<ListResult> {
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> StoreResult<ListResult> {
         self.0.non_etcd_files().list_with_delimiter(prefix).await
     }
 
-    async fn copy_opts(
-        &self,
-        from: &Path,
-        to: &Path,
-        options: CopyOptions,
-    ) -> object_store::Result<()> {
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> StoreResult<()> {
         self.0.non_etcd_files().copy_opts(from, to, options).await
     }
 }

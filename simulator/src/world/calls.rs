@@ -72,14 +72,11 @@ fn count_etcd_call(calls: &mut ClientCallCounts, _: &Method, uri: &Uri) {
 
 /// Returns the resource and subresource of an API path, such as `pods` or `statefulsets/scale`.
 fn resource_from_path(path: &str) -> String {
-    let mut segments = path.split('/').filter(|segment| !segment.is_empty());
-    match segments.next() {
-        Some("api") => drop(segments.next()),
-        Some("apis") => drop((segments.next(), segments.next())),
-        _ => return path.to_owned(),
-    }
-    let rest: Vec<&str> = segments.collect();
-    let rest = match rest.as_slice() {
+    let segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
+    let (["api", _, rest @ ..] | ["apis", _, _, rest @ ..]) = segments.as_slice() else {
+        return path.to_owned();
+    };
+    let rest = match rest {
         ["namespaces", _, inside @ ..] if !inside.is_empty() => inside,
         all => all,
     };
@@ -164,11 +161,8 @@ mod tests {
     #[test]
     fn etcd_calls_are_named_by_method() {
         let mut calls = ClientCallCounts::default();
-        count_etcd_call(
-            &mut calls,
-            &Method::POST,
-            &Uri::from_static("/etcdserverpb.Cluster/MemberAdd"),
-        );
+        let uri = Uri::from_static("/etcdserverpb.Cluster/MemberAdd");
+        count_etcd_call(&mut calls, &Method::POST, &uri);
         assert_eq!(calls.etcd.get("MemberAdd"), Some(&1));
     }
 }

@@ -131,14 +131,12 @@ async fn proxy_grpc(
     let service = service_fn(move |request: Request<Incoming>| {
         let is_streaming =
             STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
+        let hook = (!is_streaming).then(|| tap.hook.clone());
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
             .map_result(adapt_for_grpc_go)
             .layer(tap.counter.etcd_counting_layer())
-            .layer(InterceptLayer {
-                hook: (!is_streaming).then(|| tap.hook.clone()),
-                to: CallDestination::Etcd,
-            })
+            .layer(InterceptLayer { hook, to: CallDestination::Etcd })
             .service(send.clone())
             .boxed()
             .oneshot(request.map(tonic::body::Body::new))
@@ -160,11 +158,10 @@ async fn proxy_grpc(
 fn adapt_for_grpc_go(
     result: Result<Response<BoxedResponseBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {
+    use tonic::body::Body;
     Ok(match result {
         Err(error) => tonic::Status::unavailable(error.to_string()).into_http(),
-        Ok(it) if it.headers().contains_key("grpc-status") => {
-            it.map(|_| tonic::body::Body::empty())
-        }
-        Ok(it) => it.map(tonic::body::Body::new),
+        Ok(it) if it.headers().contains_key("grpc-status") => it.map(|_| Body::empty()),
+        Ok(it) => it.map(Body::new),
     })
 }

@@ -50,6 +50,8 @@ pub(super) struct InterceptService<S> {
 /// A boxed response body for both the Kubernetes and the etcd client.
 pub(super) type BoxedResponseBody = UnsyncBoxBody<Bytes, BoxError>;
 
+type InterceptResult = Result<Response<BoxedResponseBody>, BoxError>;
+
 pub(super) trait BodyFromBytes {
     fn from_bytes(bytes: Bytes) -> Self;
 }
@@ -78,8 +80,7 @@ where
 {
     type Response = Response<BoxedResponseBody>;
     type Error = BoxError;
-    type Future =
-        Pin<Box<dyn Future<Output = Result<Response<BoxedResponseBody>, BoxError>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = InterceptResult> + Send>>;
 
     fn poll_ready(&mut self, context: &mut std::task::Context<'_>) -> Poll<Result<(), BoxError>> {
         self.inner.poll_ready(context).map_err(Into::into)
@@ -99,10 +100,7 @@ where
     }
 }
 
-async fn call_without_interceptor<S, B, R>(
-    mut inner: S,
-    request: Request<B>,
-) -> Result<Response<BoxedResponseBody>, BoxError>
+async fn call_without_interceptor<S, B, R>(mut inner: S, request: Request<B>) -> InterceptResult
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Error: Into<BoxError>,
@@ -118,7 +116,7 @@ async fn call_intercepted<S, B, R>(
     mut request: Request<B>,
     hook: InterceptorWithKillHook,
     to: CallDestination,
-) -> Result<Response<BoxedResponseBody>, BoxError>
+) -> InterceptResult
 where
     S: Service<Request<B>, Response = Response<R>>,
     S::Error: Into<BoxError>,
@@ -162,10 +160,7 @@ where
     }
 }
 
-async fn fake_success<B>(
-    to: CallDestination,
-    request: Request<B>,
-) -> Result<Response<BoxedResponseBody>, BoxError>
+async fn fake_success<B>(to: CallDestination, request: Request<B>) -> InterceptResult
 where
     B: Body<Data = Bytes>,
     B::Error: Into<BoxError>,
@@ -221,7 +216,7 @@ async fn rewrite_response(
     response: Response<BoxedResponseBody>,
     hook: &InterceptorWithKillHook,
     call: &OutgoingCall,
-) -> Result<Response<BoxedResponseBody>, BoxError> {
+) -> InterceptResult {
     let (mut head, body) = response.into_parts();
     let collected = body.collect().await?;
     let trailers = collected.trailers().cloned();
@@ -258,14 +253,12 @@ fn stall_watch(
                     frame = frames.next() => Some(frame?),
                 }
             };
-            match frame {
-                Some(frame) => Some((frame, (frames, stall, false))),
-                None => {
-                    // A dropped sender also ends the stall.
-                    let _ = stall.wait_for(|stalled| !*stalled).await;
-                    Some((Ok(Frame::data(watch_expired_event())), (frames, stall, true)))
-                }
+            if let Some(frame) = frame {
+                return Some((frame, (frames, stall, false)));
             }
+            // A dropped sender also ends the stall.
+            let _ = stall.wait_for(|stalled| !*stalled).await;
+            Some((Ok(Frame::data(watch_expired_event())), (frames, stall, true)))
         });
         StreamBody::new(frames).boxed_unsync()
     })

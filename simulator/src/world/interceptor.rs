@@ -116,7 +116,6 @@ impl OutgoingCall {
         self.writes || (self.to == CallDestination::Etcd && self.name == "Range")
     }
 
-    /// Classifies a request by its method and URI.
     pub(super) fn from_request(to: CallDestination, method: &Method, uri: &Uri) -> Self {
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let last = uri.path().rsplit('/').next().unwrap_or_default();

@@ -149,9 +149,8 @@ impl World {
             if api.resource_of_kind("cert-manager.io/v1", "Certificate").is_some() {
                 return Ok(());
             }
-            cert_manager::cert_manager_crds()
-                .into_iter()
-                .try_for_each(|crd| api.install_crd(now, crd))
+            let mut crds = cert_manager::cert_manager_crds().into_iter();
+            crds.try_for_each(|crd| api.install_crd(now, crd))
         })
     }
 

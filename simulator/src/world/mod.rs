@@ -175,10 +175,8 @@ impl World {
         let runtime: control_plane::SharedRuntime = Arc::new(Mutex::new(runtime(context)));
         let plane = Arc::new(Mutex::new(plane));
         let mut api = ApiServer::new_at_time(options.seed.derive("api").0, platform.clock.now());
-        api.set_log_source(control_plane::container_log_callback(
-            Arc::clone(&plane),
-            Arc::clone(&runtime),
-        ));
+        let logs = control_plane::container_log_callback(Arc::clone(&plane), Arc::clone(&runtime));
+        api.set_log_source(logs);
         let api = Arc::new(Mutex::new(api));
         let api_host = platform.net.add_host("kube-apiserver")?;
         names.add_static_entry(API_SERVER_DNS_NAME, platform.net.ip(api_host));

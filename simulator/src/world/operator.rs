@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{
-    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter, clients,
-    intercept_layer::InterceptorWithKillHook, interceptor::Interceptor,
+    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter, clients::dial_etcd,
+    clients::operator_client, intercept_layer::InterceptorWithKillHook, interceptor::Interceptor,
 };
 use crate::{
     clock::Clock,
@@ -199,11 +199,13 @@ fn build_backend(
     let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
     let params = world.client_params(host, &server, "operator", &counter);
     Backend {
-        kube: clients::operator_client(params, hook.clone(), metrics),
+        kube: operator_client(params, hook.clone(), metrics),
         etcd: Arc::new(WorldDialer { world: world.clone(), host, counter, hook }),
         clock: Arc::new(WorldClock(*world.clock())),
     }
 }
+
+type DialFuture<'a> = BoxFuture<'a, Result<Client, Error>>;
 
 struct WorldDialer {
     world: World,
@@ -213,25 +215,16 @@ struct WorldDialer {
 }
 
 impl Dial for WorldDialer {
-    fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
+    fn dial(&self, host: &str, port: u16) -> DialFuture<'_> {
         let (connector, host) = (self.world.connector(self.host), host.to_owned());
         let (counter, hook) = (&self.counter, self.hook.clone());
-        Box::pin(
-            async move { clients::dial_etcd(connector, &host, port, counter, hook, None).await },
-        )
+        Box::pin(async move { dial_etcd(connector, &host, port, counter, hook, None).await })
     }
 
-    fn dial_tls(
-        &self,
-        host: &str,
-        port: u16,
-        tls: &TlsClient,
-    ) -> BoxFuture<'_, Result<Client, Error>> {
+    fn dial_tls(&self, host: &str, port: u16, tls: &TlsClient) -> DialFuture<'_> {
         let (connector, host) = (self.world.connector(self.host), host.to_owned());
         let (counter, hook, tls) = (&self.counter, self.hook.clone(), tls.clone());
-        Box::pin(async move {
-            clients::dial_etcd(connector, &host, port, counter, hook, Some(&tls)).await
-        })
+        Box::pin(async move { dial_etcd(connector, &host, port, counter, hook, Some(&tls)).await })
     }
 
     fn page(

@@ -68,12 +68,8 @@ impl ResourcePath {
             [resource, ..] => (*resource).to_owned(),
             [] => return None,
         };
-        Some(Self {
-            group: group.to_owned(),
-            resource,
-            namespace: namespace.map(str::to_owned),
-            named: rest.len() > 1,
-        })
+        let namespace = namespace.map(str::to_owned);
+        Some(Self { group: group.to_owned(), resource, namespace, named: rest.len() > 1 })
     }
 }
 
@@ -92,15 +88,12 @@ mod tests {
         assert_eq!(describe_access(Method::POST, sets), "create statefulsets.apps");
         assert_eq!(describe_access(Method::GET, sets), "list statefulsets.apps");
         assert_eq!(describe_access(Method::DELETE, sets), "deletecollection statefulsets.apps");
+        let status = "/apis/etcd.etcd.io/v1alpha1/namespaces/a/etcdclusters/b/status";
         for (method, uri, expected) in [
             (Method::GET, "/api/v1/pods?watch=1&limit=5", "watch pods."),
             (Method::GET, "/api/v1/namespaces/a/pods/b", "get pods."),
             (Method::GET, "/api/v1/namespaces/a", "get namespaces."),
-            (
-                Method::PATCH,
-                "/apis/etcd.etcd.io/v1alpha1/namespaces/a/etcdclusters/b/status",
-                "patch etcdclusters/status.etcd.etcd.io",
-            ),
+            (Method::PATCH, status, "patch etcdclusters/status.etcd.etcd.io"),
         ] {
             assert_eq!(describe_access(method, uri), expected);
         }

@@ -39,12 +39,10 @@ impl ClientInstrumentation {
             let client = client.clone();
             async move { client.send(request).await }
         });
+        let hook = Some(self.hook.clone());
         let tapped = ServiceBuilder::new()
             .layer(self.counter.kubernetes_counting_layer())
-            .layer(InterceptLayer {
-                hook: Some(self.hook.clone()),
-                to: CallDestination::Kubernetes,
-            })
+            .layer(InterceptLayer { hook, to: CallDestination::Kubernetes })
             .service(send);
         kube::Client::new(tapped, namespace)
     }

@@ -11,7 +11,7 @@
     reason = "the only way to control entropy and clocks in unmodified libraries"
 )]
 
-use std::{cell::Cell, time::Duration};
+use std::{cell::Cell, mem::MaybeUninit, slice, time::Duration};
 
 use libc::c_long;
 
@@ -74,9 +74,7 @@ pub(super) unsafe extern "C" fn getrandom(
         };
     };
     // SAFETY: the caller promises `length` writable bytes, and u8 needs no alignment.
-    let bytes = unsafe {
-        std::slice::from_raw_parts_mut(buffer.cast::<std::mem::MaybeUninit<u8>>(), length)
-    };
+    let bytes = unsafe { slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
     for chunk in bytes.chunks_mut(8) {
         let drawn = splitmix(&mut state).to_le_bytes();
         for (byte, drawn) in chunk.iter_mut().zip(drawn) {

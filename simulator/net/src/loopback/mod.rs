@@ -225,9 +225,8 @@ impl LoopbackNetState {
         let Some(peer) = peer else { return };
         let mut faults = self.faults.subscribe();
         // Fails only when the sender is gone, and `self` holds it.
-        let _ = faults
-            .wait_for(|faults| !faults.is_blocked(from, peer) && !faults.is_blocked(peer, from))
-            .await;
+        let _ =
+            faults.wait_for(|it| !it.is_blocked(from, peer) && !it.is_blocked(peer, from)).await;
     }
 
     /// Whether a partition or a lost node blocks traffic from `from` to `to`.

@@ -251,10 +251,9 @@ impl Listener for LoopbackListener {
     fn accept(&mut self) -> AcceptFuture<'_> {
         let open = &self.0;
         Box::pin(async move {
-            let (stream, from) = poll_fn(|context| {
-                open.poll(context, |listener, context| listener.poll_accept(context))
-            })
-            .await?;
+            let accept =
+                poll_fn(|context| open.poll(context, |it, context| it.poll_accept(context)));
+            let (stream, from) = accept.await?;
             stream.set_nodelay(true)?;
             let peer = open.shared.host_by_ip(from.ip());
             Ok((Stream::new(wrap_stream(Arc::clone(&open.shared), open.boot, peer, stream)), from))

@@ -44,15 +44,11 @@ impl RetransmitTimers {
 
     /// Returns the time until which `packet` must wait, if its connection is waiting to retransmit.
     pub(super) fn stalled_until(&self, packet: &Packet) -> Option<Instant> {
-        if self.0.is_empty() {
+        let Transport::Tcp(segment) = &packet.payload else { return None };
+        if self.0.is_empty() || is_pure_ack(segment) {
             return None;
         }
-        match &packet.payload {
-            Transport::Tcp(segment) if !is_pure_ack(segment) => {
-                self.0.get(&source_and_destination(packet, segment)).copied()
-            }
-            _ => None,
-        }
+        self.0.get(&source_and_destination(packet, segment)).copied()
     }
 
     pub(super) fn remove_expired(&mut self, now: Instant) {

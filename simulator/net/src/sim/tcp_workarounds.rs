@@ -170,10 +170,8 @@ mod tests {
         assert!(workarounds.is_half_open(&(local, peer)));
         let action = workarounds.on_arrival(&tcp_rst_packet(peer, local));
         assert!(matches!(action, PacketArrivalAction::AckFirst(_)));
-        assert_eq!(
-            workarounds.on_arrival(&tcp_rst_packet(peer, local)),
-            PacketArrivalAction::Deliver
-        );
+        let action = workarounds.on_arrival(&tcp_rst_packet(peer, local));
+        assert_eq!(action, PacketArrivalAction::Deliver);
     }
 
     #[test]

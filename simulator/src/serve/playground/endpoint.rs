@@ -14,7 +14,7 @@ use hyper::{body::Incoming, client, server, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tokio::sync::mpsc;
 
-use super::port_forward;
+use super::port_forward::accept_port_forward;
 use crate::{
     kubernetes::api::ApiError,
     net::{AcceptFuture, Listener, RealListener, Stream},
@@ -81,8 +81,7 @@ impl ApiEndpoint {
         };
         match rest {
             [pod, "portforward"] => {
-                let response =
-                    port_forward::accept_port_forward(&self.sim, namespace, pod, request)?;
+                let response = accept_port_forward(&self.sim, namespace, pod, request)?;
                 Ok(response.map(Either::Right))
             }
             [_, verb @ ("exec" | "attach")] => Err(ApiError::bad_request(format!(

@@ -80,12 +80,9 @@ fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
 
 fn parse_port(query: &str) -> Result<u16, ApiError> {
     let ports: Vec<&str> = query.split('&').filter_map(|it| it.strip_prefix("ports=")).collect();
-    match ports.join(",").parse() {
-        Ok(port) if port > 0 => Ok(port),
-        _ => Err(ApiError::bad_request(
-            "the playground forwards one port per request; set `ports` to one port number",
-        )),
-    }
+    let port = ports.join(",").parse::<u16>().ok().filter(|port| *port > 0);
+    let why = "the playground forwards one port per request; set `ports` to one port number";
+    port.ok_or_else(|| ApiError::bad_request(why))
 }
 
 /// Starts connecting to a pod's `port`. The connection comes from the pod's node, so NetworkPolicies do not block it.
