@@ -167,10 +167,8 @@ impl DatabaseWriter {
     }
 
     fn write_node(&mut self, node: &PendingNode) -> u64 {
-        let is_branch = matches!(
-            node.items.first(),
-            Some(BTreeNodeEntry { what: NodeItemPayload::Page(_), .. })
-        );
+        let first = node.items.first().map(|it| &it.what);
+        let is_branch = matches!(first, Some(NodeItemPayload::Page(_)));
         let mut content = Vec::with_capacity(node.bytes);
         let mut data = node.items.len() * PAGE_ELEMENT_SIZE;
         for (at, item) in node.items.iter().enumerate() {

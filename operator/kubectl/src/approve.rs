@@ -71,9 +71,8 @@ fn parse_approval_command(command: &str, message: &str) -> Option<ApprovalReques
     let (annotation, value) = written.trim().split_once('=')?;
     let (_, word) = annotation.split_once('/')?;
     // Skip values with an upper-case placeholder, which the user must fill in manually.
-    let is_complete = !value
-        .split(['/', ','])
-        .any(|it| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase()));
+    let is_placeholder = |it: &str| it.len() > 1 && it.bytes().all(|it| it.is_ascii_uppercase());
+    let is_complete = !value.split(['/', ',']).any(is_placeholder);
     is_complete.then(|| ApprovalRequest {
         word: word.to_owned(),
         says: message.to_owned(),
@@ -203,10 +202,8 @@ mod tests {
             value: Some("5f1c".to_owned()),
             reason: "EarlierClusterKept".to_owned(),
         };
-        let status = EtcdClusterStatus {
-            pending_approvals: vec![approval],
-            ..status_with_message("any text")
-        };
+        let mut status = status_with_message("any text");
+        status.pending_approvals = vec![approval];
         let offers: Vec<_> =
             pending_approvals(&status).into_iter().map(|it| (it.word, it.value, it.says)).collect();
         assert_eq!(offers, [("use-volumes".into(), Some("5f1c".into()), "any text".into())]);

@@ -139,12 +139,9 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
         let (scheme, host) = (server.scheme_str()?, server.host()?);
         proxy::proxy_from_env(scheme, host, server.port_u16(), |name| env::var(name).ok())
     });
-    config.proxy_url = match selected {
-        Some(url) => {
-            Some(proxy::normalize_proxy_url(&url)?.parse().map_err(|_| proxy::InvalidProxy)?)
-        }
-        None => None,
-    };
+    let normalized = selected.as_deref().map(proxy::normalize_proxy_url).transpose()?;
+    let parsed = normalized.map(|url| url.parse()).transpose();
+    config.proxy_url = parsed.map_err(|_| proxy::InvalidProxy)?;
     Ok(())
 }
 

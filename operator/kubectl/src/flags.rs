@@ -48,10 +48,8 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
 /// Defines `--kube-as`. In the `shell` command, `--as` names an etcd user, so Kubernetes impersonation needs another
 /// flag. Reusing the global `--as` flag's clap ID replaces that flag, and stores the value in [`ConnectFlags`].
 fn kube_impersonation_flag() -> Arg {
-    Arg::new("impersonate")
-        .long("kube-as")
-        .value_name("USER")
-        .help("Kubernetes user to impersonate")
+    let flag = Arg::new("impersonate").long("kube-as").value_name("USER");
+    flag.help("Kubernetes user to impersonate")
 }
 
 /// Inspect and manage etcd clusters on Kubernetes.

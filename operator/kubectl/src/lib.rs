@@ -147,9 +147,8 @@ impl Session {
         let members = ListParams::default()
             .labels(&format!("{CLUSTER_UID_LABEL}={uid},{MEMBER_LABEL_SELECTOR}"));
         let found = self.namespaced_api::<Pod>().list(&members).await;
-        let mut pods = found
-            .map_err(map_kube_error(format!("list the pods of {}", cluster.name_any())))?
-            .items;
+        let failed = map_kube_error(format!("list the pods of {}", cluster.name_any()));
+        let mut pods = found.map_err(failed)?.items;
         // Seed pods have the members' labels.
         pods.retain(|pod| !pod.name_any().ends_with("-seed"));
         Ok(pods)

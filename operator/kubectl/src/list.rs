@@ -51,15 +51,14 @@ async fn list_clusters(
     let client = session.backend.kube.clone();
     let clusters =
         if everywhere { Api::<EtcdCluster>::all(client) } else { session.namespaced_api() };
-    let found = match clusters.list(&ListParams::default()).await {
+    match clusters.list(&ListParams::default()).await {
         Err(kube::Error::Api(error)) if error.code == 404 => {
             let why = "the EtcdCluster CRD was not found: the operator is not installed in this \
                  Kubernetes cluster";
-            return fail_with_message(why);
+            fail_with_message(why)
         }
-        found => found.map_err(map_kube_error("list EtcdClusters"))?,
-    };
-    Ok(found.items)
+        found => Ok(found.map_err(map_kube_error("list EtcdClusters"))?.items),
+    }
 }
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.

@@ -39,50 +39,47 @@ async fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
-    if let Command::Manual { reason } = &cli.command {
+    use Command::*;
+    if let Manual { reason } = &cli.command {
         return print_to_stdout(&manual::with_absolute_links(manual::find_section(reason)?));
     }
     let session = &connect(cli.connection.into()).await?;
     let text = match cli.command {
-        Command::Status { name: None, all_namespaces, output: Some(_) } => {
+        Status { name: None, all_namespaces, output: Some(_) } => {
             list::list_as_json(session, all_namespaces).await?
         }
-        Command::Status { name: None, all_namespaces, .. } => {
+        Status { name: None, all_namespaces, .. } => {
             list::list_as_table(session, all_namespaces).await?
         }
-        Command::Status { name: Some(name), output: Some(_), .. } => {
+        Status { name: Some(name), output: Some(_), .. } => {
             status::cluster_status_as_json(session, &name).await?
         }
-        Command::Status { name: Some(name), .. } => status::cluster_status(session, &name).await?,
-        Command::Members { name } => members::list_members(session, &name).await?,
-        Command::Approve { name, word, yes } => {
+        Status { name: Some(name), .. } => status::cluster_status(session, &name).await?,
+        Members { name } => members::list_members(session, &name).await?,
+        Approve { name, word, yes } => {
             let confirm = |what: &str| ask_to_confirm(what, yes);
             approve_with_confirmation(session, &name, word.as_deref(), confirm, print_to_stderr)
                 .await?
         }
-        Command::Restore { name, backup, yes, timeout } => {
+        Restore { name, backup, yes, timeout } => {
             let confirm = |what: &str| ask_to_confirm(what, yes);
             let timeout = timeout.map_or(Some(DEFAULT_TIMEOUT), |it| it.0);
             restore_with_timeout(session, &name, &backup, confirm, timeout, print_to_stderr).await?
         }
-        Command::Restart { name, member } => {
-            lifecycle::restart(session, &name, member.as_deref()).await?
-        }
-        Command::Fence { name, member } => lifecycle::fence(session, &name, &member, true).await?,
-        Command::Unfence { name, member } => {
-            lifecycle::fence(session, &name, &member, false).await?
-        }
-        Command::Pause { name } => lifecycle::pause(session, &name).await?,
-        Command::Resume { name } => lifecycle::resume(session, &name).await?,
-        Command::Manual { reason } => manual::with_absolute_links(manual::find_section(&reason)?),
-        Command::Backup { name } => {
+        Restart { name, member } => lifecycle::restart(session, &name, member.as_deref()).await?,
+        Fence { name, member } => lifecycle::fence(session, &name, &member, true).await?,
+        Unfence { name, member } => lifecycle::fence(session, &name, &member, false).await?,
+        Pause { name } => lifecycle::pause(session, &name).await?,
+        Resume { name } => lifecycle::resume(session, &name).await?,
+        Manual { reason } => manual::with_absolute_links(manual::find_section(&reason)?),
+        Backup { name } => {
             backup::backup(session, &name, &mut io::stdout()).await?;
             String::new()
         }
-        Command::Report { name, output } => {
+        Report { name, output } => {
             write_report(report::build_report(session, &name).await?, session, &name, output)?
         }
-        Command::Shell { name, user, member, command } => {
+        Shell { name, user, member, command } => {
             let options = ShellOptions { user, member };
             let exit = run_shell(session, &name, &options, &command).await?;
             let code = exit.code().and_then(|code| u8::try_from(code).ok());

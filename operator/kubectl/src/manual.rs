@@ -27,9 +27,8 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
         let mut all: Vec<&str> = runbook_sections().flat_map(section_reasons_and_alerts).collect();
         all.sort_unstable();
         let all = all.join(", ");
-        PluginError::Refused(format!(
-            "there is no manual entry for {name}; available entries: {all}"
-        ))
+        let why = format!("there is no manual entry for {name}; available entries: {all}");
+        PluginError::Refused(why)
     })
 }
 
@@ -37,10 +36,9 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
 /// paths in the repository.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
-    let root = if REPOSITORY_URL.is_empty() {
-        String::new()
-    } else {
-        format!("{REPOSITORY_URL}/blob/v{PLUGIN_VERSION}/")
+    let root = match REPOSITORY_URL.is_empty() {
+        true => String::new(),
+        false => format!("{REPOSITORY_URL}/blob/v{PLUGIN_VERSION}/"),
     };
     let (page, _) =
         RUNBOOKS.iter().find(|(_, text)| text.contains(section)).unwrap_or(&RUNBOOKS[0]);
@@ -90,10 +88,8 @@ mod tests {
 
     #[test]
     fn relative_links_are_rewritten() {
-        assert_eq!(
-            with_absolute_links("[a](a.md#b) [d](https://d) [e](../e.md) [f](../../f.md)"),
-            "[a](docs/runbooks/a.md#b) [d](https://d) [e](docs/e.md) [f](f.md)"
-        );
+        let text = with_absolute_links("[a](a.md#b) [d](https://d) [e](../e.md) [f](../../f.md)");
+        assert_eq!(text, "[a](docs/runbooks/a.md#b) [d](https://d) [e](docs/e.md) [f](f.md)");
     }
 
     #[test]

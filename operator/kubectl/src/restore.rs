@@ -13,9 +13,7 @@ use operator::{
     agent::MISSING_IDENTITY_MESSAGE,
     api::{
         BackupPhase, EtcdBackup,
-        restore_target::{
-            InvalidRestoreTarget, RestoreTarget, is_possible_backup_name, missing_prefix_hint,
-        },
+        restore_target::{RestoreTarget, is_possible_backup_name, missing_prefix_hint},
     },
 };
 
@@ -104,12 +102,9 @@ fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> 
     Ok(())
 }
 
-fn describe_valid_point_in_time(
-    cluster: &EtcdCluster,
-    target: &str,
-) -> Result<String, PluginError> {
-    let target: RestoreTarget =
-        target.parse().map_err(|it: InvalidRestoreTarget| PluginError::Refused(it.to_string()))?;
+fn describe_valid_point_in_time(cluster: &EtcdCluster, text: &str) -> Result<String, PluginError> {
+    let target =
+        text.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = "point-in-time recovery needs spec.backup.continuous, which is not set: restore \
@@ -147,8 +142,7 @@ async fn describe_valid_backup_target(
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
-        let why = format!("EtcdBackup {backup} is not complete ({phase}). {why}");
-        return fail_with_message(why);
+        return fail_with_message(format!("EtcdBackup {backup} is not complete ({phase}). {why}"));
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {

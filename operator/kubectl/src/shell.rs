@@ -103,9 +103,8 @@ async fn run_ignoring_signals(
 /// Fails if `shell`'s startup files change `ETCDCTL_ENDPOINTS`, because `etcdctl` would then act on the wrong cluster.
 async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(), PluginError> {
     let mut probe = Command::new(shell);
-    probe
-        .args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""])
-        .env("ETCDCTL_ENDPOINTS", endpoints);
+    probe.args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""]);
+    probe.env("ETCDCTL_ENDPOINTS", endpoints);
     let printed = probe.stdin(Stdio::null()).stderr(Stdio::null()).output().await;
     let printed = printed.map_err(map_io_error(format!("run {shell}")))?.stdout;
     let printed = String::from_utf8_lossy(&printed);
@@ -133,8 +132,7 @@ async fn write_tls_files(
         Some("root") => (format!("{name}-tls"), "operator.crt", "operator.key"),
         Some(user) => (format!("{user}-etcd"), "tls.crt", "tls.key"),
     };
-    let secrets = session.namespaced_api::<Secret>();
-    let found = secrets.get(&secret).await;
+    let found = session.namespaced_api::<Secret>().get(&secret).await;
     let data =
         found.map_err(map_kube_error(format!("read Secret {secret}")))?.data.unwrap_or_default();
     let variables =

@@ -31,8 +31,7 @@ pub fn problem_conditions(status: &EtcdClusterStatus) -> Vec<&Condition> {
         DEGRADED => 0,
         _ => 1,
     };
-    let mut all: Vec<&Condition> =
-        status.conditions.iter().filter(|it| needs_attention(it)).collect();
+    let mut all: Vec<_> = status.conditions.iter().filter(|it| needs_attention(it)).collect();
     all.sort_by_key(order);
     for condition in all {
         let is_duplicate = found.iter().any(|it| it.message == condition.message);
@@ -177,9 +176,8 @@ fn error_if_no_member_responds(explanation: &Explanation) -> Option<&str> {
 
 async fn format_warning_events(session: &Session, name: &str) -> String {
     let events = session.namespaced_api::<Event>();
-    let Ok(list) = events.list(&ListParams::default().fields("type=Warning")).await else {
-        return String::new();
-    };
+    let warnings = ListParams::default().fields("type=Warning");
+    let Ok(list) = events.list(&warnings).await else { return String::new() };
     let mut events = list.items;
     events.retain(|it| is_cluster_object_name(involved_object_name(it), name));
     events.sort_by_key(event_timestamp);
@@ -238,15 +236,8 @@ mod tests {
 
     #[test]
     fn objects_of_a_cluster_with_a_longer_name_are_excluded() {
-        for own in [
-            "demo",
-            "demo-0",
-            "demo-12",
-            "demo-0-seed",
-            "demo-drill-0",
-            "demo-follow",
-            "data-5f1c-demo-0",
-        ] {
+        let pods = ["demo-0", "demo-12", "demo-0-seed", "demo-drill-0", "demo-follow"];
+        for own in pods.into_iter().chain(["demo", "data-5f1c-demo-0"]) {
             assert!(is_cluster_object_name(own, "demo"), "{own}");
         }
         for other in ["demo-other", "demo-other-0", "demo-2-0", "data-5f1c-demo-other-0"] {

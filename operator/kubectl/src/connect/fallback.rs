@@ -54,7 +54,7 @@ fn decode_pem(bundle: &[u8]) -> Result<Vec<Vec<u8>>, serde_json::Error> {
 mod tests {
     use serde_json::json;
 
-    use super::*;
+    use super::{super::find_context_and_cluster, *};
 
     #[test]
     fn credentials_and_tls_settings_are_kept() {
@@ -70,8 +70,7 @@ mod tests {
             "users": [{"name": "a", "user": {}}, {"name": "b", "user": {"username": "admin"}}],
         });
         let kubeconfig = Kubeconfig::from_yaml(&kubeconfig.to_string()).unwrap();
-        let (context, cluster) =
-            crate::connect::find_context_and_cluster(&kubeconfig, Some("a")).unwrap();
+        let (context, cluster) = find_context_and_cluster(&kubeconfig, Some("a")).unwrap();
         let config = config_without_proxy(&kubeconfig, context, cluster).unwrap();
         assert_eq!(config.root_cert, Some(vec![vec![1, 2, 3, 4], vec![5]]));
         assert!(!config.accept_invalid_certs);

@@ -54,17 +54,15 @@ pub(super) async fn collect_logs(
 /// Collects the logs of all containers of a pod, including the previous log of a restarted container.
 async fn collect_pod_logs(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
     let name = pod.name_any();
-    let spec = pod.spec.as_ref();
-    let containers = spec.into_iter().flat_map(|it| {
-        it.init_containers.iter().flatten().chain(&it.containers).map(|it| it.name.clone())
-    });
+    let containers =
+        pod.spec.iter().flat_map(|it| it.init_containers.iter().flatten().chain(&it.containers));
     let statuses = pod.status.iter().flat_map(|it| {
         it.init_container_statuses.iter().flatten().chain(it.container_statuses.iter().flatten())
     });
     let restarted: Vec<&str> =
         statuses.filter(|it| it.restart_count > 0).map(|it| it.name.as_str()).collect();
     let mut parts = Vec::new();
-    for container in containers {
+    for container in containers.map(|it| it.name.clone()) {
         let title = format!("log of {name}, {container}");
         if restarted.contains(&container.as_str()) {
             let before = fetch_log(pods, &name, Some(&container), true).await;

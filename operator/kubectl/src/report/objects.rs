@@ -43,10 +43,8 @@ pub(super) async fn collect_objects(
     let own = serde_json::to_value(cluster).unwrap_or_default();
     let mut parts = vec![("EtcdCluster".to_owned(), to_redacted_yaml(own))];
     for (kind, of) in kinds {
-        parts.push((
-            kind.kind.clone(),
-            list_cluster_objects_as_yaml(session, cluster, &kind, &of).await,
-        ));
+        let yaml = list_cluster_objects_as_yaml(session, cluster, &kind, &of).await;
+        parts.push((kind.kind, yaml));
     }
     parts
 }
@@ -104,9 +102,8 @@ fn redact_object(object: &mut Value) {
         Value::Object(fields) => {
             fields.remove("managedFields");
             if let Some(Value::Object(annotations)) = fields.get_mut("annotations") {
-                annotations.retain(|key, _| {
-                    KEPT_ANNOTATION_DOMAINS.iter().any(|known| key.contains(known))
-                });
+                let is_kept = |key: &str| KEPT_ANNOTATION_DOMAINS.iter().any(|it| key.contains(it));
+                annotations.retain(|key, _| is_kept(key));
                 annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
             }
             let is_etcd = fields.get("name").is_some_and(|name| name == "etcd");

@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::verdict::{RestoreVerdict, is_restoring, restore_verdict};
 use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_watch_error};
+use WatchOrAnnotateError::{Annotate, TimedOut, Watch};
 
 /// Why a restore request failed. The messages also tell the user whether the restore may still start.
 #[derive(Debug, thiserror::Error)]
@@ -109,9 +110,7 @@ impl RestoreRequest<'_> {
         let mut awaits_cleanup = false;
         loop {
             let cluster = match self.next_cluster_update().await {
-                Err(WatchOrAnnotateError::TimedOut) if awaits_cleanup => {
-                    Err(RestoreRequestError::StaleVerdict)
-                }
+                Err(TimedOut) if awaits_cleanup => Err(RestoreRequestError::StaleVerdict),
                 state => state.map_err(RestoreRequestError::NotSubmitted),
             };
             let cluster = cluster?.ok_or(RestoreRequestError::Deleted)?;
@@ -126,9 +125,8 @@ impl RestoreRequest<'_> {
             awaits_cleanup = !has_request
                 && restore_verdict(&status, &self.cluster_id) != RestoreVerdict::Absent;
             if has_request {
-                self.set_restore_annotation(&cluster, None)
-                    .await
-                    .map_err(RestoreRequestError::NotSubmitted)?;
+                let withdrawn = self.set_restore_annotation(&cluster, None).await;
+                withdrawn.map_err(RestoreRequestError::NotSubmitted)?;
             } else if !awaits_cleanup {
                 let written = self.set_restore_annotation(&cluster, Some(self.value)).await;
                 if written.map_err(|cause| self.classify_submit_error(cause))? {
@@ -144,10 +142,8 @@ impl RestoreRequest<'_> {
     ) -> Result<(), RestoreRequestError> {
         let mut last_message = String::new();
         loop {
-            let cluster = self
-                .next_cluster_update()
-                .await
-                .map_err(|cause| self.request_still_in_place_error(cause))?;
+            let update = self.next_cluster_update().await;
+            let cluster = update.map_err(|cause| self.request_still_in_place_error(cause))?;
             let cluster = cluster.ok_or(RestoreRequestError::Deleted)?;
             let status = cluster.status.clone().unwrap_or_default();
             let annotation = cluster.annotations().get(RESTORE_ANNOTATION);
@@ -181,15 +177,13 @@ impl RestoreRequest<'_> {
         loop {
             let next = self.changes.next();
             let change = match self.deadline {
-                Some(at) => {
-                    timeout_at(at, next).await.map_err(|_| WatchOrAnnotateError::TimedOut)?
-                }
+                Some(at) => timeout_at(at, next).await.map_err(|_| TimedOut)?,
                 None => next.await,
             };
             match change.transpose() {
                 Ok(state) => return Ok(state.flatten().filter(|it| it.uid() == self.uid)),
                 Err(error) if is_permanent_watch_error(&error) => {
-                    return Err(WatchOrAnnotateError::Watch(error.into()));
+                    return Err(Watch(error.into()));
                 }
                 Err(_) => {}
             }
@@ -204,13 +198,13 @@ impl RestoreRequest<'_> {
         value: Option<&str>,
     ) -> Result<bool, WatchOrAnnotateError> {
         let written = annotate_if_unchanged(&self.api, seen, RESTORE_ANNOTATION, value).await;
-        written.map_err(|error| WatchOrAnnotateError::Annotate(error.into()))
+        written.map_err(|error| Annotate(error.into()))
     }
 
     /// Converts a failure to write the restore annotation into an error that says whether the write may have been
     /// applied anyway. Only a 4xx response proves that it was not.
     fn classify_submit_error(&self, cause: WatchOrAnnotateError) -> RestoreRequestError {
-        if let WatchOrAnnotateError::Annotate(error) = &cause
+        if let Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)
         {
             return RestoreRequestError::NotSubmitted(cause);

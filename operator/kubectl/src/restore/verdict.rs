@@ -25,9 +25,10 @@ pub(super) fn restore_verdict<'a>(
     status: &'a EtcdClusterStatus,
     cluster_id: &str,
 ) -> RestoreVerdict<'a> {
+    use RestoreVerdict::*;
     let is_replaced = status.cluster_id.as_ref().is_some_and(|id| id != cluster_id);
     if is_replaced || find_condition(status, PROGRESSING, &[REASON_RESTORING]).is_some() {
-        return RestoreVerdict::Accepted;
+        return Accepted;
     }
     let pending = find_condition(status, PROGRESSING, &[REASON_PENDING]);
     // The conditions may report a worse problem instead, so they are only a fallback for an operator or CRD without
@@ -36,27 +37,24 @@ pub(super) fn restore_verdict<'a>(
     {
         let message = restore.message.as_deref().unwrap_or_default();
         return match restore.phase {
-            RestorePhase::Rejected => RestoreVerdict::Rejected(message),
-            RestorePhase::Pending if restore.blocked_since.is_some() => {
-                RestoreVerdict::Rejected(message)
-            }
-            RestorePhase::Pending => RestoreVerdict::Pending(pending.map_or("", |it| &it.message)),
-            _ => RestoreVerdict::Accepted,
+            RestorePhase::Rejected => Rejected(message),
+            RestorePhase::Pending if restore.blocked_since.is_some() => Rejected(message),
+            RestorePhase::Pending => Pending(pending.map_or("", |it| &it.message)),
+            _ => Accepted,
         };
     }
     let degraded = find_condition(status, DEGRADED, &[REASON_PENDING, REASON_REJECTED])
         .filter(|it| it.status == "True");
     if let Some(rejection) = degraded {
-        return RestoreVerdict::Rejected(&rejection.message);
+        return Rejected(&rejection.message);
     }
-    pending.map_or(RestoreVerdict::Absent, |it| RestoreVerdict::Pending(&it.message))
+    pending.map_or(Absent, |it| Pending(&it.message))
 }
 
 /// Whether a restore is running. Also checks `Degraded`, because `Progressing` may show a restore step as its reason.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
-    [PROGRESSING, DEGRADED]
-        .iter()
-        .any(|type_| find_condition(status, type_, &[REASON_RESTORING]).is_some())
+    let says_restoring = |type_: &str| find_condition(status, type_, &[REASON_RESTORING]).is_some();
+    says_restoring(PROGRESSING) || says_restoring(DEGRADED)
 }
 
 fn find_condition<'a>(
@@ -87,14 +85,9 @@ mod tests {
             last_transition_time: Time(Timestamp::UNIX_EPOCH),
             observed_generation: None,
         };
-        EtcdClusterStatus {
-            cluster_id: id.map(str::to_owned),
-            conditions: vec![
-                condition(PROGRESSING, ("True", progressing)),
-                condition(DEGRADED, degraded),
-            ],
-            ..EtcdClusterStatus::default()
-        }
+        let conditions =
+            vec![condition(PROGRESSING, ("True", progressing)), condition(DEGRADED, degraded)];
+        EtcdClusterStatus { cluster_id: id.map(str::to_owned), conditions, ..Default::default() }
     }
 
     #[test]
