@@ -191,10 +191,9 @@ async fn inspect_snapshot(
     file: &Path,
 ) -> Result<SnapshotSummary, ReadError> {
     let database = Database::open(staging, file).await?;
-    Ok(SnapshotSummary {
-        keys: hash_kv(&database).await?,
-        authentication: DatabaseMetadata::read(&database).await?.authentication,
-    })
+    let keys = hash_kv(&database).await?;
+    let authentication = DatabaseMetadata::read(&database).await?.authentication;
+    Ok(SnapshotSummary { keys, authentication })
 }
 
 fn build_manifest(
@@ -274,11 +273,8 @@ mod tests {
             let cluster: ClusterPath = format!("shop/demo/{uid}").parse().expect("a name");
             let stem = backup_file_stem(time_at_hour(*hour), 100, "b");
             let path = cluster.store_directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
-            let manifest = Manifest {
-                cluster: cluster.to_string(),
-                path: path.to_string(),
-                ..manifest_at_hour(*hour, false)
-            };
+            let (cluster, path) = (cluster.to_string(), path.to_string());
+            let manifest = Manifest { cluster, path, ..manifest_at_hour(*hour, false) };
             upload_manifest(&store, &manifest).await.expect("room");
         }
         let job = BackupJob { time: time_at_hour(6) + age, only_found, ..backup_job(false) };

@@ -85,22 +85,15 @@ pub enum BackupError {
 
 impl BackupError {
     pub(super) fn wait_reason(&self) -> BackupWaitReason {
+        use BackupError::*;
         match self {
-            Self::Unreachable(..)
-            | Self::Behind(..)
-            | Self::Snapshot(..)
-            | Self::Unreadable(..)
-            | Self::Older { .. } => BackupWaitReason::MemberUnavailable,
-            Self::Upload(..) | Self::Cut { .. } => BackupWaitReason::UploadFailed,
-            Self::NoWay(..) | Self::NoKey(..) => BackupWaitReason::RestoreSourceUnusable,
-            Self::Store(_)
-            | Self::Unknown(_)
-            | Self::Several(_)
-            | Self::Unclear(_)
-            | Self::NotFound(_)
-            | Self::Recipients(_)
-            | Self::Tls(_)
-            | Self::Packing(_) => BackupWaitReason::AttemptFailed,
+            Unreachable(..) | Behind(..) | Snapshot(..) | Unreadable(..) | Older { .. } => {
+                BackupWaitReason::MemberUnavailable
+            }
+            Upload(..) | Cut { .. } => BackupWaitReason::UploadFailed,
+            NoWay(..) | NoKey(..) => BackupWaitReason::RestoreSourceUnusable,
+            Store(_) | Unknown(_) | Several(_) | Unclear(_) | NotFound(_) | Recipients(_)
+            | Tls(_) | Packing(_) => BackupWaitReason::AttemptFailed,
         }
     }
 }

@@ -159,8 +159,7 @@ pub(super) async fn find_backups_by_name(
     files: &[Path],
     name: &str,
 ) -> Result<Vec<StoredBackup>, CatalogError> {
-    let files: Vec<&Path> =
-        files.iter().filter(|it| path_may_match_backup_name(it, name)).collect();
+    let files: Vec<_> = files.iter().filter(|it| path_may_match_backup_name(it, name)).collect();
     let mut found = Vec::new();
     for file in files {
         let stored = read_manifest(store, file).await?;
@@ -176,13 +175,11 @@ pub(super) async fn read_manifest(
     file: &Path,
 ) -> Result<StoredBackup, CatalogError> {
     let failed = |error| CatalogError::Read(file.to_string(), error);
-    let text = store.get(file).await.map_err(failed)?.bytes().await;
-    let text = text.map_err(failed)?;
+    let text = store.get(file).await.map_err(failed)?.bytes().await.map_err(failed)?;
     let json: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
     let format = json["format"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(format) = format.filter(|it| *it > PACKED_MANIFEST_VERSION) {
-        let name = file.to_string();
-        return Err(CatalogError::Format { name, format });
+        return Err(CatalogError::Format { name: file.to_string(), format });
     }
     let manifest: Manifest = serde_json::from_slice(&text)
         .map_err(|error| CatalogError::Damaged(file.to_string(), error))?;

@@ -53,11 +53,8 @@ pub(super) async fn copy_data_dir_to_staging(
     if list_data_dir_files(&store, &folder).await? != files {
         return Err(RawSnapshotError::InUse(folder.to_string()).into());
     }
-    let backup = Manifest {
-        format: PLAIN_MANIFEST_VERSION,
-        name: job.folder.clone(),
-        ..Manifest::default()
-    };
+    let name = job.folder.clone();
+    let backup = Manifest { format: PLAIN_MANIFEST_VERSION, name, ..Manifest::default() };
     Ok(AgentOutcome { backup, pruned: Vec::new() })
 }
 
@@ -115,12 +112,7 @@ pub(super) async fn snapshot_from_sidecar_etcd(
     let read =
         snapshot::download_snapshot(&mut client, staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await;
     let read = read.map_err(|failed| FetchError::NotRead(name.clone(), failed))?;
-    let found = StagedDatabaseInfo {
-        path: name.clone(),
-        name,
-        size: read.size,
-        modified: Timestamp::UNIX_EPOCH,
-        sha256: read.sha256,
-    };
+    let (path, modified) = (name.clone(), Timestamp::UNIX_EPOCH);
+    let found = StagedDatabaseInfo { path, name, size: read.size, modified, sha256: read.sha256 };
     validate_and_rewrite_database(job, found, edit, staging).await
 }

@@ -92,14 +92,11 @@ async fn backup_not_found_error(
         others.push(read_manifest(store, file).await?);
     }
     let cluster = cluster.to_string();
-    Ok(match query.to.filter(|_| !others.is_empty()) {
-        Some(to) => FetchError::NoMoment { to, cluster, nearest, others },
-        None => FetchError::NotFound {
-            name: query.from.to_owned(),
-            cluster,
-            others: others.into_iter().map(|it| it.manifest.name).collect(),
-        },
-    })
+    if let Some(to) = query.to.filter(|_| !others.is_empty()) {
+        return Ok(FetchError::NoMoment { to, cluster, nearest, others });
+    }
+    let others = others.into_iter().map(|it| it.manifest.name).collect();
+    Ok(FetchError::NotFound { name: query.from.to_owned(), cluster, others })
 }
 
 /// Returns the backups and log files that match `query` among `files`, which belong to one cluster UID.
@@ -172,24 +169,17 @@ async fn select_previous_backup_and_log(
         let it = &stored.manifest;
         let is_before =
             it.revision < of.revision && history.is_some() && history_id_of(&stored) == history;
-        if !is_before
-            || !query.etcd_version_can_restore(&stored)
-            || it.authentication != of.authentication
-        {
+        let has_same_authentication = it.authentication == of.authentication;
+        if !is_before || !query.etcd_version_can_restore(&stored) || !has_same_authentication {
             continue;
         }
-        let LogChain { files, last } = build_log_chain(
-            log_files_of_same_history(&stored, &files.log),
-            it.revision,
-            of.revision,
-        );
+        let log = log_files_of_same_history(&stored, &files.log);
+        let LogChain { files, last } = build_log_chain(log, it.revision, of.revision);
         if last != of.revision {
             return Ok(None);
         }
-        let found = RestoreSelection {
-            compact: Some(of.compact_revision),
-            ..RestoreSelection::with_log_files(stored, files, last)
-        };
+        let mut found = RestoreSelection::with_log_files(stored, files, last);
+        found.compact = Some(of.compact_revision);
         // If the earlier backup's key was retired, test this backup on its own instead of failing.
         let is_of_other_keys = found.stored.manifest.recipients != of.recipients;
         let is_locked = is_of_other_keys

@@ -33,7 +33,7 @@ use object_store::{
     },
 };
 use rustls::CertificateError;
-use tokio::time::{Instant, Sleep, error::Elapsed, sleep, timeout};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::{
     http_error::HttpClientError,
@@ -60,15 +60,10 @@ fn client_with_timeouts<C>(connector: C, proxies: Option<ProxyRules>) -> HttpCli
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
-    let client = Client::builder(TokioExecutor::new())
-        .pool_timer(TokioTimer::new())
-        .build::<_, HttpRequestBody>(connector);
-    HttpClient::new(TimeoutClient {
-        client,
-        proxies,
-        has_answered: AtomicBool::new(false),
-        unknown_since: OnceLock::new(),
-    })
+    let mut builder = Client::builder(TokioExecutor::new());
+    let client = builder.pool_timer(TokioTimer::new()).build::<_, HttpRequestBody>(connector);
+    let (has_answered, unknown_since) = (AtomicBool::new(false), OnceLock::new());
+    HttpClient::new(TimeoutClient { client, proxies, has_answered, unknown_since })
 }
 
 /// Builds the production HTTP client, which uses TCP, TLS for `https` URLs, and the proxies set in `variables`. It
@@ -91,11 +86,8 @@ pub fn production_http_client(
     let with_tls = || {
         HttpsConnectorBuilder::new().with_tls_config(config.clone()).https_or_http().enable_http1()
     };
-    let connector = ProxyConnector {
-        proxies: proxies.clone(),
-        tcp: tcp.clone(),
-        tls: with_tls().wrap_connector(tcp),
-    };
+    let tls = with_tls().wrap_connector(tcp.clone());
+    let connector = ProxyConnector { proxies: proxies.clone(), tcp, tls };
     Ok(client_with_timeouts(with_tls().wrap_connector(connector), Some(proxies)))
 }
 
@@ -132,15 +124,12 @@ where
             proxies.add_proxy_headers(&mut request);
         }
         let response = timeout(RESPONSE_TIMEOUT, self.client.request(request)).await;
-        let response = response.map_err(timeout_error)?;
+        let response =
+            response.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?;
         let response = response.map_err(|error| self.classify_error(error))?;
         self.has_answered.store(true, Ordering::Relaxed);
         Ok(response.map(|body| HttpResponseBody::new(IdleTimeoutBody::new(body))))
     }
-}
-
-fn timeout_error(elapsed: Elapsed) -> HttpError {
-    HttpError::new(HttpErrorKind::Timeout, elapsed)
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -166,10 +155,9 @@ impl<C> TimeoutClient<C> {
             HttpErrorKind::Interrupted
         };
         if is_untrusted {
-            HttpError::new(kind, UntrustedCertificate(error))
-        } else {
-            HttpError::new(kind, error)
+            return HttpError::new(kind, UntrustedCertificate(error));
         }
+        HttpError::new(kind, error)
     }
 
     /// Whether `error` is a DNS failure, and the first DNS failure occurred more than `DNS_FAILURE_TIMEOUT` ago.
@@ -206,10 +194,8 @@ impl Body for IdleTimeoutBody {
     ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
         if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) {
             self.idle_timer.as_mut().reset(Instant::now() + BODY_IDLE_TIMEOUT);
-            let frame = frame.map(|frame| {
-                frame.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error))
-            });
-            return Poll::Ready(frame);
+            let interrupted = |error| HttpError::new(HttpErrorKind::Interrupted, error);
+            return Poll::Ready(frame.map(|frame| frame.map_err(interrupted)));
         }
         ready!(self.idle_timer.as_mut().poll(context));
         Poll::Ready(Some(Err(HttpError::new(HttpErrorKind::Timeout, ResponseStalled))))

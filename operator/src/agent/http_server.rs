@@ -71,10 +71,9 @@ where
         *response.status_mut() = status;
         async move { Ok::<_, Infallible>(response) }
     });
-    let connection = http1::Builder::new()
-        .keep_alive(false)
-        .timer(TokioTimer::new())
-        .serve_connection(TokioIo::new(stream), service);
+    let mut builder = http1::Builder::new();
+    builder.keep_alive(false).timer(TokioTimer::new());
+    let connection = builder.serve_connection(TokioIo::new(stream), service);
     // Client disconnects and timeouts need no handling.
     let _ = timeout(CONNECTION_TIMEOUT, connection).await;
 }

@@ -187,9 +187,8 @@ mod tests {
             (vec![Backup(1, 10), Log(2, 11, 12), Backup(3, 30), Log(4, 31, 32)], 32, 4),
             (vec![Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)], 15, 3),
         ] {
-            let state =
-                RestoredState { revision, time: Some(time_at_hour(hour)), skipped: Vec::new() };
-            assert_eq!(latest_state(&objects).await, Ok(state));
+            let (time, skipped) = (Some(time_at_hour(hour)), Vec::new());
+            assert_eq!(latest_state(&objects).await, Ok(RestoredState { revision, time, skipped }));
         }
     }
 

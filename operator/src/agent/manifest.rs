@@ -163,9 +163,8 @@ mod tests {
         assert_eq!(replace_suffix(&database, PLAIN_SNAPSHOT_SUFFIX, MANIFEST_SUFFIX), file);
         assert!(path_may_match_backup_name(&file, "b") && !path_may_match_backup_name(&file, "c"));
         let earlier = Path::from("a/b/u/20261220T060000Z-0000000000000000042.json");
-        assert!(
-            path_may_match_backup_name(&earlier, "b") && path_may_match_backup_name(&earlier, "c")
-        );
+        assert!(path_may_match_backup_name(&earlier, "b"));
+        assert!(path_may_match_backup_name(&earlier, "c"));
     }
 
     #[test]

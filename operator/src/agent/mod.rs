@@ -366,19 +366,14 @@ impl AgentCommand {
                 // The pod's cloud role may have lost its permissions, and a new pod may be given a different role.
                 let may_be_outdated =
                     matches!(self, Self::Follow(job) if job.store.service_account_name().is_some());
+                let needs_new_pod = may_be_outdated && store::mentions_access_denied(&text);
                 let code = match failed.exit_code() {
-                    1 if may_be_outdated && store::mentions_access_denied(&text) => {
-                        EXIT_NEEDS_NEW_POD
-                    }
+                    1 if needs_new_pod => EXIT_NEEDS_NEW_POD,
                     code => code,
                 };
                 let text = store::with_configuration_hint(text);
-                match failed {
-                    AgentError::Backup(why) => {
-                        (code, protocol::append_failure_reason(&text, why.wait_reason()))
-                    }
-                    _ => (code, text),
-                }
+                let AgentError::Backup(why) = failed else { return (code, text) };
+                (code, protocol::append_failure_reason(&text, why.wait_reason()))
             }
         }
     }

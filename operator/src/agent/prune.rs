@@ -140,9 +140,8 @@ fn backups_after_log_gaps(
     job: &BackupJob,
 ) -> BTreeSet<Timestamp> {
     let window = job.log_hours.map(SignedDuration::from_hours);
-    let Some(oldest) = window.and_then(|it| job.time.checked_sub(it).ok()) else {
-        return BTreeSet::new();
-    };
+    let oldest = window.and_then(|it| job.time.checked_sub(it).ok());
+    let Some(oldest) = oldest else { return BTreeSet::new() };
     let log = group_log_files(files.iter().map(|it| &it.location));
     let mut histories: BTreeMap<HistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
@@ -179,10 +178,8 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
         let modified = Timestamp::from_second(file.last_modified.timestamp());
         modified.is_ok_and(|it| now.duration_since(it) > ORPHANED_SNAPSHOT_AGE)
     };
-    let is_orphan = |file: &&ObjectMeta| {
-        manifest_path_for(&file.location).is_some_and(|it| !paths.contains(&it))
-    };
-    let found = files.iter().filter(is_orphan).filter(|it| is_old(it));
+    let is_orphan = |file: &Path| manifest_path_for(file).is_some_and(|it| !paths.contains(&it));
+    let found = files.iter().filter(|it| is_orphan(&it.location) && is_old(it));
     found.map(|it| it.location.clone()).collect()
 }
 
@@ -220,10 +217,8 @@ mod tests {
             put_text_file(&store, &file, manifest).await;
         }
         // The log has a gap between revisions 22 and 30.
-        let log_file = |first, last| {
-            LogFileRange { first, last, until: time_at_hour(5) }
-                .file_path(&cluster_dir(), TEST_HISTORY_ID)
-        };
+        let span = |first, last| LogFileRange { first, last, until: time_at_hour(5) };
+        let log_file = |first, last| span(first, last).file_path(&cluster_dir(), TEST_HISTORY_ID);
         put_text_file(&store, &log_file(11, 22), "x").await;
         put_text_file(&store, &log_file(31, 50), "x").await;
         let job: BackupJob = parse_job("--name n --time 2026-12-20T06:00:00Z --log-hours 24");

@@ -167,8 +167,7 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
     for depth in (0..=parts.len()).rev() {
         let above: Path = parts[..depth].iter().cloned().collect();
         let files = store.list(Some(&above)).take(MAX_LISTED_FILES);
-        let files: Result<Vec<ObjectMeta>, _> = files.try_collect().await;
-        let files = files.unwrap_or_default();
+        let files = files.try_collect::<Vec<_>>().await.unwrap_or_default();
         if !files.is_empty() {
             return files.iter().map(|it| it.location.to_string()).collect();
         }

@@ -24,22 +24,15 @@ pub(super) async fn check_restore_target(
     store: &Arc<dyn ObjectStore>,
     outcome: Result<AgentOutcome, BackupError>,
 ) -> Result<AgentOutcome, BackupError> {
-    let Some(target) = job.leads_to.map(|it| it.to_string()).or_else(|| job.opens.clone()) else {
-        return outcome;
-    };
+    let target = job.leads_to.map(|it| it.to_string()).or_else(|| job.opens.clone());
+    let Some(target) = target else { return outcome };
     let reader = outcome.as_ref().ok().and_then(|it| it.backup.etcd_version.parse().ok());
     let check = async {
         let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;
         let name = job.opens.as_deref().filter(|it| *it != LATEST_RESTORE_TARGET);
-        let query = BackupQuery {
-            from: name.unwrap_or(LATEST_BACKUP),
-            by_name: name.is_some(),
-            to: job.leads_to,
-            prefix: job.store.prefix(),
-            reader,
-            through_log: false,
-            keys,
-        };
+        let (from, by_name) = (name.unwrap_or(LATEST_BACKUP), name.is_some());
+        let (to, prefix) = (job.leads_to, job.store.prefix());
+        let query = BackupQuery { from, by_name, to, prefix, reader, through_log: false, keys };
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
         found.check_keys_can_decrypt(store, keys).await

@@ -15,9 +15,10 @@ pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 #[must_use]
 pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
-    let days = last_per_period(times, rule.daily, |time| utc_datetime(time).date());
+    let utc_date = |time: Timestamp| time.to_zoned(TimeZone::UTC).date();
+    let days = last_per_period(times, rule.daily, utc_date);
     let weeks = last_per_period(times, rule.weekly, |time| {
-        let week: ISOWeekDate = utc_datetime(time).date().iso_week_date();
+        let week: ISOWeekDate = utc_date(time).iso_week_date();
         (week.year(), week.week())
     });
     last.copied().chain(days).chain(weeks).collect()
@@ -29,21 +30,10 @@ fn last_per_period<T: PartialEq>(
     count: u32,
     period_of: impl Fn(Timestamp) -> T,
 ) -> Vec<Timestamp> {
-    let mut found: Vec<Timestamp> = Vec::new();
-    for time in times.iter().rev() {
-        let is_new = found.last().is_none_or(|it| period_of(*it) != period_of(*time));
-        if is_new && found.len() == saturating_usize(count) {
-            break;
-        }
-        if is_new {
-            found.push(*time);
-        }
-    }
+    let mut found: Vec<Timestamp> = times.iter().rev().copied().collect();
+    found.dedup_by_key(|time| period_of(*time));
+    found.truncate(saturating_usize(count));
     found
-}
-
-fn utc_datetime(time: Timestamp) -> jiff::civil::DateTime {
-    time.to_zoned(TimeZone::UTC).datetime()
 }
 
 fn saturating_usize(number: u32) -> usize {
@@ -73,15 +63,13 @@ mod tests {
 
     #[test]
     fn keeps_the_latest_daily_and_weekly_backups() {
-        assert_eq!(
-            retained_times(&policy(2, 3, 2)),
-            [
-                "2026-12-19T18:00:00Z",
-                "2026-12-20T18:00:00Z",
-                "2026-12-21T06:00:00Z",
-                "2026-12-21T12:00:00Z",
-            ]
-        );
+        let expected = [
+            "2026-12-19T18:00:00Z",
+            "2026-12-20T18:00:00Z",
+            "2026-12-21T06:00:00Z",
+            "2026-12-21T12:00:00Z",
+        ];
+        assert_eq!(retained_times(&policy(2, 3, 2)), expected);
         assert_eq!(retained_times(&policy(8, 7, 4)).len(), 8 + 4 + 2);
     }
 

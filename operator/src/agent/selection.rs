@@ -88,8 +88,7 @@ pub(super) fn log_files_of_same_history<'a>(
     backup: &StoredBackup,
     log: &'a LogFilesByHistory,
 ) -> &'a [LogFileRangeAndPath] {
-    let files = history_id_of(backup).and_then(|it| log.get(&it));
-    files.map_or(&[], Vec::as_slice)
+    history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
 }
 
 /// Selects the full backup `stored` plus the change log files after it, up to the first gap in the log.
@@ -100,8 +99,6 @@ pub(super) fn select_with_remaining_log(
     let revision = stored.manifest.revision;
     let LogChain { files, last } =
         build_log_chain(log_files_of_same_history(&stored, log), revision, i64::MAX);
-    RestoreSelection {
-        to: Some(last).filter(|last| *last > revision),
-        ..RestoreSelection::with_log_files(stored, files, last)
-    }
+    let to = Some(last).filter(|last| *last > revision);
+    RestoreSelection { to, ..RestoreSelection::with_log_files(stored, files, last) }
 }

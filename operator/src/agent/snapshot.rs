@@ -93,8 +93,7 @@ pub(super) async fn download_snapshot(
     let mut stream = client.snapshot().await.map_err(stream_error)?;
     let mut writer = multipart_writer(staging, file, 0);
     let received = receive_and_verify(&mut stream, &mut writer).await;
-    let closed = finish_or_abort(writer, received).await;
-    closed.map_err(SnapshotError::Staging)?
+    finish_or_abort(writer, received).await.map_err(SnapshotError::Staging)?
 }
 
 async fn receive_and_verify(
@@ -117,8 +116,7 @@ async fn receive_and_verify(
         }
         until = Instant::now() + SNAPSHOT_IDLE_TIMEOUT;
         check.update(blob);
-        let written = writer.put(Bytes::copy_from_slice(blob)).await;
-        written.map_err(SnapshotError::Staging)?;
+        writer.put(Bytes::copy_from_slice(blob)).await.map_err(SnapshotError::Staging)?;
     }
     check.finish()
 }

@@ -119,15 +119,11 @@ pub(super) async fn rewrite_snapshot(
         let database = Database::open(staging, &from).await?;
         rewrite_with_replay(&database, later, edit, staging, &to).await
     };
-    let written = changed.await;
-    let written = written.map_err(|failed| FetchError::Rewrite(name.to_owned(), failed))?;
-    info!(
-        revision = written.revision,
-        "prepared the snapshot; the new cluster starts at this revision"
-    );
+    let written = changed.await.map_err(|failed| FetchError::Rewrite(name.to_owned(), failed))?;
+    let revision = written.revision;
+    info!(revision, "prepared the snapshot; the new cluster starts at this revision");
     for file in [&from].into_iter().chain(files) {
-        let deleted = staging.delete(file).await;
-        deleted.map_err(|error| FetchError::Write(file.to_string(), error))?;
+        staging.delete(file).await.map_err(|error| FetchError::Write(file.to_string(), error))?;
     }
     Ok(())
 }

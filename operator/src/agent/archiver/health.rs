@@ -51,10 +51,9 @@ impl ArchiverHealth {
     pub(super) fn handle_request(&self, path: &str) -> (StatusCode, String) {
         let saved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unsaved = saved.at.elapsed();
+        let is_ready = saved.has_saved && unsaved <= saved.timeout;
         match path {
-            "/readyz" if saved.has_saved && unsaved <= saved.timeout => {
-                (StatusCode::OK, "following\n".to_owned())
-            }
+            "/readyz" if is_ready => (StatusCode::OK, "following\n".to_owned()),
             "/readyz" => (
                 StatusCode::SERVICE_UNAVAILABLE,
                 format!("no writes have been backed up for {unsaved:.0?}\n"),

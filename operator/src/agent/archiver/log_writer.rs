@@ -135,9 +135,8 @@ impl LogWriter {
 
     /// Fails if etcd `version` is too old to read the full backup that the log continues, as after a downgrade.
     pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
-        let (Some(base), Ok(reader)) = (&self.base, version.parse::<EtcdVersion>()) else {
-            return Ok(());
-        };
+        let Some(base) = &self.base else { return Ok(()) };
+        let Ok(reader) = version.parse::<EtcdVersion>() else { return Ok(()) };
         let readable = reader.check_can_restore(base);
         readable.map_err(|why| ArchiverError::NoBackup(format!("the latest backup {why}")))
     }
@@ -228,11 +227,8 @@ impl LogWriter {
         }
         let size = bytes.len();
         let stored = self.store.put(&file, bytes.into()).await;
-        stored.map_err(|why| ArchiverError::NotStored {
-            until: self.stored,
-            file: file.to_string(),
-            why,
-        })?;
+        let until = self.stored;
+        stored.map_err(|why| ArchiverError::NotStored { until, file: file.to_string(), why })?;
         debug!(%file, size, "stored");
         (self.stored, self.started) = (self.until, Instant::now());
         self.bytes += size as u64;
@@ -253,19 +249,11 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_begins_within_a_batch_has_the_ttls_of_its_leases() {
         let store = Arc::new(object_store::memory::InMemory::new());
-        let (until, origin) = (Timestamp::UNIX_EPOCH, ResumeSource::Log);
-        let position = ResumePosition {
-            last: 1,
-            until,
-            writes: vec![],
-            fingerprint: None,
-            made_by: None,
-            origin,
-        };
+        let until = Timestamp::UNIX_EPOCH;
+        let position = ResumePosition::new(1, until, ResumeSource::Log);
         let (history, clock) = (HistoryId { cluster: 1, recoveries: 0 }, Arc::new(SystemClock));
-        let mut writer =
-            LogWriter::new(store.clone(), "log".into(), history, position, None, clock)
-                .expect("a writer");
+        let writer = LogWriter::new(store.clone(), "log".into(), history, position, None, clock);
+        let mut writer = writer.expect("a writer");
         let revisions = [(2, 18 << 20), (3, 1)].map(|(mod_revision, size)| {
             let mut value = vec![0; size];
             fastrand::Rng::with_seed(1).fill(&mut value);

@@ -65,11 +65,9 @@ pub(super) async fn find_resume_position(
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
-    let mut spans: Vec<(LogFileRange, &Path)> = files
-        .iter()
-        .filter_map(|file| Some((LogFileRange::parse_path(file)?, file)))
-        .filter_map(|((of, span), file)| (of == history).then_some((span, file)))
-        .collect();
+    let logs = files.iter().filter_map(|file| Some((LogFileRange::parse_path(file)?, file)));
+    let own = logs.filter_map(|((of, span), file)| (of == history).then_some((span, file)));
+    let mut spans: Vec<(LogFileRange, &Path)> = own.collect();
     spans.sort_by_key(|(span, _)| (span.last, span.until, span.first));
     let backup = position_of_newest_backup(store, &files, history).await?;
     let Some((span, _)) = spans.last() else { return Ok(backup) };
@@ -91,10 +89,9 @@ pub(super) async fn find_resume_position(
         Some((_, file)) => read_revision_writes(store, file, last).await,
         None => Ok(RevisionWrites::new()),
     };
+    let position = |writes| ResumePosition { last, until, writes, fingerprint, made_by, origin };
     match writes {
-        Ok(writes) => {
-            Ok(Some(ResumePosition { last, until, writes, fingerprint, made_by, origin }))
-        }
+        Ok(writes) => Ok(Some(position(writes))),
         Err(damaged) => later_backup.map(Some).ok_or(damaged),
     }
 }
@@ -181,9 +178,8 @@ mod tests {
             put_text_file(&store, &span.file_path(&cluster_dir(), TEST_HISTORY_ID), "x").await;
         }
         let job: ArchiveJob = parse_job("");
-        let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true)
-            .await?
-            .expect("a position");
+        let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true).await?;
+        let found = found.expect("a position");
         Ok((found.last, found.origin))
     }
 

@@ -81,13 +81,11 @@ async fn expired_log_files(
         coverage.until = coverage.until.max(span.until);
     }
     let is_expired = |file: &Path| {
-        LogFileRange::parse_path(file).is_some_and(|(history, span)| {
-            let coverage = histories.get(&history);
-            // The current history has not ended, however long the archiver was down.
-            let is_over = |it: &BackupsAndLogEnd| history != current && it.until < oldest;
-            coverage
-                .is_some_and(|it| is_over(it) || span.last <= it.base_backup_revision_at(oldest))
-        })
+        let Some((history, span)) = LogFileRange::parse_path(file) else { return false };
+        let Some(coverage) = histories.get(&history) else { return false };
+        // The current history has not ended, however long the archiver was down.
+        let is_over = history != current && coverage.until < oldest;
+        is_over || span.last <= coverage.base_backup_revision_at(oldest)
     };
     Ok(files.into_iter().filter(is_expired).collect())
 }
@@ -125,9 +123,8 @@ mod tests {
     async fn log_files_outside_the_recovery_window_are_deleted() {
         let (store, folder) = (memory_store(), cluster_dir());
         let (history, earlier) = (HistoryId { recoveries: 1, ..TEST_HISTORY_ID }, TEST_HISTORY_ID);
-        for (day, revision, has_snapshot) in
-            [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)]
-        {
+        let backups = [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)];
+        for (day, revision, has_snapshot) in backups {
             let backup = folder.clone().join(format!("202612{day:02}T060000Z-{revision}-x.json"));
             put_text_file(&store, &backup, manifest_json("b", on_day(day), revision, history))
                 .await;

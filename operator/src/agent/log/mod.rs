@@ -113,10 +113,9 @@ mod tests {
         let history = HistoryId { cluster: 0xcdf8_181e_3277_8e48, recoveries: 1 };
         let file = span.file_path(&Path::from("prod/shop/demo/u"), history);
         let numbers = "0000000000000000812-0000000000000000901";
-        assert_eq!(
-            file.as_ref(),
-            format!("prod/shop/demo/u/log/cdf8181e32778e48-1/{numbers}-20261220T100300Z.jsonl.zst")
-        );
+        let expected =
+            format!("prod/shop/demo/u/log/cdf8181e32778e48-1/{numbers}-20261220T100300Z.jsonl.zst");
+        assert_eq!(file.as_ref(), expected);
         assert_eq!(LogFileRange::parse_path(&file), Some((history, span)));
         for other in [
             "prod/shop/demo/u/20261220T060000Z-0000000000000000042-3e23e816.json",

@@ -50,9 +50,8 @@ impl EntryReader {
                 let (from, end) = (self.at, self.seen + end);
                 self.at = end + 1;
                 self.seen = self.at;
-                let line =
-                    LogEntry::parse_json(&self.text[from..end]).map_err(LogReadError::Line)?;
-                if let Some(line) = line {
+                let line = LogEntry::parse_json(&self.text[from..end]);
+                if let Some(line) = line.map_err(LogReadError::Line)? {
                     return Ok(Some((line, self)));
                 }
             } else if !self.fill_buffer().await? {
@@ -96,7 +95,7 @@ mod tests {
     #[tokio::test]
     async fn log_file_round_trips_and_corruption_is_detected() {
         let now: Timestamp = "2026-12-20T10:03:00Z".parse().expect("a time");
-        let later = now + SECOND;
+        let later = now + jiff::SignedDuration::from_secs(1);
         let mut file = LogFileBuilder::new_after_revision(6, now).expect("memory");
         assert!(file.is_empty());
         // One value is larger than a decompression chunk, and one is incompressible.
@@ -124,5 +123,4 @@ mod tests {
     }
 
     const CHUNK_BYTES: usize = 128 << 10;
-    const SECOND: jiff::SignedDuration = jiff::SignedDuration::from_secs(1);
 }

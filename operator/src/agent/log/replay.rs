@@ -62,11 +62,9 @@ impl ReplayCursor {
                 (self.file, self.writes) = (file, 0);
                 return Ok(None);
             }
-            ReplayInput::Line(line) => {
-                line.map_err(|why| ReplayError::Unreadable(name(&self.file), why))?
-            }
+            ReplayInput::Line(line) => line,
         };
-        let write = match line {
+        let write = match line.map_err(|why| ReplayError::Unreadable(name(&self.file), why))? {
             LogEntry::Write(write) => write,
             LogEntry::Lease { id, granted } => {
                 return Ok(Some(ReplayEntry::Lease(Lease { id, granted, left: 0 })));
@@ -118,8 +116,7 @@ mod tests {
         for (first, last) in [(1, 5), (4, 7), (7, 8)] {
             files.push(store_log_file(&folder, first, last).await);
         }
-        let rows: Vec<ReplayEntry> =
-            replay_log(&folder, &files, 3).try_collect().await.expect("a log");
+        let rows: Vec<_> = replay_log(&folder, &files, 3).try_collect().await.expect("a log");
         let found = rows.into_iter().map(|it| match it {
             ReplayEntry::Row(row) => Revision::from_bytes(&row.key).expect("a revision"),
             ReplayEntry::Lease(_) => unreachable!("the fixture has no leases"),

@@ -76,14 +76,10 @@ impl DecryptionKeys {
         Ok(found)
     }
 
-    async fn load_path(
-        &mut self,
-        path: &str,
-        folders: &DirectoryOpener,
-    ) -> object_store::Result<()> {
+    async fn load_path(&mut self, path: &str, open: &DirectoryOpener) -> object_store::Result<()> {
         let (parent, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
         let parent = if parent.is_empty() { "." } else { parent };
-        let as_file = async { folders(parent)?.get(&Path::parse(name)?).await?.bytes().await };
+        let as_file = async { open(parent)?.get(&Path::parse(name)?).await?.bytes().await };
         let no_file = match as_file.await {
             Ok(content) => {
                 self.add_keys_from_file(name, &content);
@@ -92,7 +88,7 @@ impl DecryptionKeys {
             Err(error) => error,
         };
         // The path is not a readable file, so try it as a directory.
-        let folder = folders(&format!("{path}/")).map_err(|_| no_file)?;
+        let folder = open(&format!("{path}/")).map_err(|_| no_file)?;
         for file in folder.list_with_delimiter(None).await?.objects {
             if file.size <= MAX_KEY_FILE_BYTES {
                 let content = folder.get(&file.location).await?.bytes().await?;

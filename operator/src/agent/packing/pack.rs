@@ -67,13 +67,12 @@ impl CompressingEncryptor {
 
     /// Compresses and encrypts the next chunk, as configured, and returns the output that is ready so far.
     pub(in super::super) fn pack_chunk(&mut self, chunk: &[u8]) -> io::Result<Vec<u8>> {
-        match &mut self.compressor {
-            Some(compressor) => {
-                compressor.write_all(chunk)?;
-                let compressed = mem::take(compressor.get_mut());
-                self.write_to_encryptor_or_buffer(&compressed)?;
-            }
-            None => self.write_to_encryptor_or_buffer(chunk)?,
+        if let Some(compressor) = &mut self.compressor {
+            compressor.write_all(chunk)?;
+            let compressed = mem::take(compressor.get_mut());
+            self.write_to_encryptor_or_buffer(&compressed)?;
+        } else {
+            self.write_to_encryptor_or_buffer(chunk)?;
         }
         Ok(self.packed.take())
     }

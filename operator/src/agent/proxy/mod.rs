@@ -49,12 +49,10 @@ pub fn proxy_variables(
 }
 
 fn strip_proxy_credentials(proxy: String) -> String {
-    match proxy.rsplit_once('@') {
-        Some((before, host)) => match before.split_once("://") {
-            Some((scheme, _)) => format!("{scheme}://{host}"),
-            None => host.to_owned(),
-        },
-        None => proxy,
+    let Some((before, host)) = proxy.rsplit_once('@') else { return proxy };
+    match before.split_once("://") {
+        Some((scheme, _)) => format!("{scheme}://{host}"),
+        None => host.to_owned(),
     }
 }
 
@@ -68,8 +66,7 @@ impl ProxyRules {
     /// Fails if a variable is not a valid proxy URL. Ignoring it would cause timeouts that are hard to diagnose.
     pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, InvalidProxy> {
         let value = |name: &str| {
-            let set = variables.get(name);
-            let set = set.or_else(|| variables.get(&name.to_lowercase()));
+            let set = variables.get(name).or_else(|| variables.get(&name.to_lowercase()));
             set.map(|it| it.trim().to_owned()).unwrap_or_default()
         };
         let proxy = |name: &'static str| {

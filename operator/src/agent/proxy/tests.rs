@@ -76,27 +76,21 @@ async fn no_proxy_hosts_are_reached_directly() {
 #[tokio::test]
 async fn store_proxy_overrides_the_operators_proxies() {
     let (address, received) = spawn_fake_proxy(OK_RESPONSE).await;
-    let vars = env_vars([
-        (STORE_PROXY_ENV_VAR, &address),
-        ("HTTP_PROXY", "http://127.0.0.1:1"),
-        ("NO_PROXY", "*"),
-    ]);
+    let of_store = (STORE_PROXY_ENV_VAR, address.as_str());
+    let vars = env_vars([of_store, ("HTTP_PROXY", "http://127.0.0.1:1"), ("NO_PROXY", "*")]);
     assert_eq!(http_get("http://store.test/backups", &vars).await, Ok(200));
     assert!(received.await.unwrap().starts_with("GET http://store.test/backups"));
 }
 
 #[test]
 fn invalid_proxy_error_names_the_variable() {
-    let refused = |value| {
-        let refused = ProxyRules::new(&env_vars([("HTTPS_PROXY", value)]));
-        refused.unwrap_err().to_string()
-    };
+    let rules = |value: &str| ProxyRules::new(&env_vars([("HTTPS_PROXY", value)]));
+    let refused = |value: &str| rules(value).unwrap_err().to_string();
     assert!(refused("http://a b").starts_with("HTTPS_PROXY is not the address of a proxy"));
-    assert!(
-        refused("ftp://proxy:21").starts_with("HTTPS_PROXY has the unsupported proxy scheme ftp")
-    );
+    let unsupported = refused("ftp://proxy:21");
+    assert!(unsupported.starts_with("HTTPS_PROXY has the unsupported proxy scheme ftp"));
     for fine in ["", " http://proxy:3128 ", "proxy:3128", "socks5h://proxy:1080"] {
-        ProxyRules::new(&env_vars([("HTTPS_PROXY", fine)])).unwrap();
+        rules(fine).unwrap();
     }
 }
 

@@ -39,14 +39,9 @@ pub(super) fn read_resumable(
     store: &Arc<dyn ObjectStore>,
     path: &Path,
 ) -> BoxStream<'static, Result<Bytes>> {
-    let reading = ResumableDownload {
-        store: Arc::clone(store),
-        path: path.clone(),
-        at: 0,
-        size: None,
-        rest: None,
-        has_progressed: false,
-    };
+    let (store, path) = (Arc::clone(store), path.clone());
+    let reading =
+        ResumableDownload { store, path, at: 0, size: None, rest: None, has_progressed: false };
     stream::try_unfold(reading, ResumableDownload::next_chunk).boxed()
 }
 
@@ -84,10 +79,8 @@ impl ResumableDownload {
     }
 
     async fn request_remainder(&mut self) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let from_here = GetOptions {
-            range: (self.at > 0).then_some(GetRange::Offset(self.at)),
-            ..GetOptions::default()
-        };
+        let range = (self.at > 0).then_some(GetRange::Offset(self.at));
+        let from_here = GetOptions { range, ..GetOptions::default() };
         let found = self.store.get_opts(&self.path, from_here).await?;
         self.size = Some(found.meta.size);
         self.has_progressed = false;

@@ -266,17 +266,13 @@ async fn open_gcs_store(
         .with_retry(retry.clone());
     let built = if store.service_account_name.is_some() {
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
-        let (Some(provider), Ok(token)) =
-            (provider, required_env_var(context, STORE_TOKEN_FILE_ENV_VAR))
-        else {
+        let token = required_env_var(context, STORE_TOKEN_FILE_ENV_VAR).map(str::to_owned);
+        let (Some(provider), Ok(token)) = (provider, token) else {
             return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider"));
         };
-        let credentials: GcpCredentialProvider = Arc::new(GoogleTokenProvider::new(
-            context.http.clone(),
-            provider.of_exchange,
-            token.to_owned(),
-            retry,
-        ));
+        let tokens =
+            GoogleTokenProvider::new(context.http.clone(), provider.of_exchange, token, retry);
+        let credentials: GcpCredentialProvider = Arc::new(tokens);
         check_credentials(&credentials).await?;
         builder.with_credentials(credentials)
     } else {
@@ -303,9 +299,8 @@ async fn open_azure_store(
         let builder = builder.with_account(account);
         identity::with_azure_workload_identity(builder, endpoint.as_deref(), context)?
     } else {
-        builder
-            .with_account(required_env_var(context, "AZURE_STORAGE_ACCOUNT")?)
-            .with_access_key(required_env_var(context, "AZURE_STORAGE_KEY")?)
+        let builder = builder.with_account(required_env_var(context, "AZURE_STORAGE_ACCOUNT")?);
+        builder.with_access_key(required_env_var(context, "AZURE_STORAGE_KEY")?)
     };
     if let Some(endpoint) = endpoint {
         builder = builder.with_allow_http(is_plain_http(&endpoint)).with_endpoint(endpoint);

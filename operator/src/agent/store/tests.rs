@@ -116,8 +116,7 @@ async fn uploads_set_server_side_encryption_headers() {
         for request in requests.iter().take(2) {
             let names = ["", "-aws-kms-key-id"];
             let names = names.map(|it| format!("x-amz-server-side-encryption{it}"));
-            let found = [header(request, &names[0]), header(request, &names[1])];
-            assert_eq!(found, expected, "{fields}");
+            assert_eq!(names.map(|name| header(request, &name)), expected, "{fields}");
         }
     }
 }
@@ -183,8 +182,7 @@ async fn failed_listing_rejects_the_store_unless_access_is_denied() {
 #[tokio::test]
 async fn without_list_permission_only_unambiguous_backups_are_taken() {
     let refused = (StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>");
-    let (store, _) = open_fake_s3(json!({}), refused).await;
-    let store = store.expect("a store");
+    let store = open_fake_s3(json!({}), refused).await.0.expect("a store");
     let outcome = async |flags: &str| {
         let times = "--time 2026-12-20T12:00:00Z --cluster-since 2026-12-20T06:00:00Z";
         let job: BackupJob = parse_job(&format!("--name b {times} {flags}"));

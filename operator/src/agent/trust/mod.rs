@@ -38,8 +38,7 @@ pub(super) fn store_tls_client_config(ca_file: &[u8]) -> Result<ClientConfig, Ht
     let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
     let webpki = webpki.map_err(|error| rustls::Error::General(error.to_string()))?;
     let verifier = Arc::new(StoreCertVerifier { webpki, trusted });
-    let config = config.dangerous();
-    Ok(config.with_custom_certificate_verifier(verifier).with_no_client_auth())
+    Ok(config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
 #[derive(Debug)]

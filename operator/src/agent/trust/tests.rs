@@ -114,8 +114,7 @@ async fn invalid_ca_crt_is_rejected() {
     let key = self_signed_ca(&["a"]).1.serialize_pem();
     let pem = self_signed_ca(&["a"]).0.pem();
     for file in ["company-ca", &key, &pem[..200], &pem.replace('M', "?")] {
-        let refused = get_with_ca("https://localhost:1/", Some(file.as_bytes())).await;
-        let refused = refused.unwrap_err();
+        let refused = get_with_ca("https://localhost:1/", Some(file.as_bytes())).await.unwrap_err();
         assert!(refused.contains("ca.crt in the store's Secret is not a valid"), "{refused}");
     }
 }

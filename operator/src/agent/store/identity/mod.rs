@@ -87,14 +87,10 @@ pub(super) fn with_azure_workload_identity(
             return Err(StoreError::NotOfAzure(endpoint.to_owned()));
         }
     }
-    let value = |variable| {
-        required_env_var(context, variable).map_err(|_| {
-            StoreError::NoIdentity(
-                "Azure: annotate the ServiceAccount with azure.workload.identity/client-id, and check \
-                 that the Azure Workload ID webhook is running",
-            )
-        })
-    };
+    let advice = "Azure: annotate the ServiceAccount with azure.workload.identity/client-id, \
+                  and check that the Azure Workload ID webhook is running";
+    let value =
+        |variable| required_env_var(context, variable).map_err(|_| StoreError::NoIdentity(advice));
     let mut builder = builder
         .with_config(AzureConfigKey::ClientId, value("AZURE_CLIENT_ID")?)
         .with_config(AzureConfigKey::AuthorityId, value("AZURE_TENANT_ID")?)
@@ -186,9 +182,8 @@ impl GoogleTokenProvider {
     }
 
     async fn exchange_token(&self) -> Result<ExpiringToken, TokenExchangeError> {
-        let file = &self.token_file;
-        let token = fs::read_to_string(file)
-            .map_err(|error| TokenExchangeError::NoToken(file.clone(), error))?;
+        let unreadable = |error| TokenExchangeError::NoToken(self.token_file.clone(), error);
+        let token = fs::read_to_string(&self.token_file).map_err(unreadable)?;
         let payload = json!({
             "grantType": "urn:ietf:params:oauth:grant-type:token-exchange",
             "requestedTokenType": "urn:ietf:params:oauth:token-type:access_token",
@@ -228,10 +223,9 @@ impl CredentialProvider for GoogleTokenProvider {
             return Ok(Arc::clone(token));
         }
         // While the old token is valid, the next request retries the exchange.
-        let exchanged = if old.is_some() {
-            self.exchange_token().await
-        } else {
-            self.exchange_with_retries().await
+        let exchanged = match old {
+            Some(_) => self.exchange_token().await,
+            None => self.exchange_with_retries().await,
         };
         match exchanged {
             Ok(new) => Ok(Arc::clone(&latest.insert(new).0)),

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::*;
 use crate::{
     agent::{fixtures::agent_context, retry::retry_config, store::open_store},
-    api::Store,
+    api::{STORE_TOKEN_FILE_ENV_VAR, Store},
     error::error_chain_to_string,
 };
 
@@ -83,6 +83,10 @@ const EMPTY_LISTING: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></
 const IRSA_ENV_VARS: [(&str, &str); 2] =
     [("AWS_ROLE_ARN", "arn:aws:iam::1:role/backups"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "TOKEN")];
 
+fn azure_store_spec() -> Value {
+    json!({"azure": {"container": "c", "account": "a", "serviceAccountName": "backups"}})
+}
+
 fn s3_store_spec(region: &str) -> Value {
     json!({"s3": {"bucket": "b", "region": region, "serviceAccountName": "backups"}})
 }
@@ -108,22 +112,15 @@ async fn aws_credentials_come_from_irsa_or_pod_identity() {
 
 #[tokio::test]
 async fn no_request_is_sent_without_a_workload_identity() {
-    let azure = |more: Value| {
-        let mut azure = json!({"container": "c", "account": "a", "serviceAccountName": "backups"});
-        azure.as_object_mut().expect("fields").extend(more.as_object().cloned().expect("fields"));
-        json!({"azure": azure})
-    };
+    let mut foreign_azure = azure_store_spec();
+    foreign_azure["azure"]["endpoint"] = json!("https://example.org/a");
     let google = json!({"gcs": {"bucket": "b", "serviceAccountName": "backups"}});
     for (store, variables, expected) in [
         (s3_store_spec("eu-west-1"), vec![], "no workload identity for AWS"),
         (s3_store_spec("eu-west-1"), vec![IRSA_ENV_VARS[0]], "no workload identity for AWS"),
-        (azure(json!({})), vec![], "no workload identity for Azure"),
-        (azure(json!({"endpoint": "https://example.org/a"})), vec![], "remove endpoint"),
-        (
-            google,
-            vec![(crate::api::STORE_TOKEN_FILE_ENV_VAR, "TOKEN")],
-            "no workload identity for Google",
-        ),
+        (azure_store_spec(), vec![], "no workload identity for Azure"),
+        (foreign_azure, vec![], "remove endpoint"),
+        (google, vec![(STORE_TOKEN_FILE_ENV_VAR, "TOKEN")], "no workload identity for Google"),
     ] {
         let (outcome, sent) = try_open(store, &variables, &[EMPTY_LISTING]).await;
         let message = outcome.expect_err("the pod has no identity");
@@ -145,8 +142,6 @@ async fn sts_denial_is_not_reported_as_a_store_error() {
 
 #[tokio::test]
 async fn azure_token_request_uses_the_injected_variables() {
-    let store =
-        json!({"azure": {"container": "c", "account": "a", "serviceAccountName": "backups"}});
     let variables = [
         ("AZURE_CLIENT_ID", "client"),
         ("AZURE_TENANT_ID", "tenant"),
@@ -156,7 +151,7 @@ async fn azure_token_request_uses_the_injected_variables() {
     let token = r#"{"access_token": "of-azure", "expires_in": 3600, "token_type": "Bearer"}"#;
     let none = "<EnumerationResults><Blobs></Blobs></EnumerationResults>";
     let responses = [(StatusCode::OK, token), (StatusCode::OK, none)];
-    let (outcome, sent) = try_open(store, &variables, &responses).await;
+    let (outcome, sent) = try_open(azure_store_spec(), &variables, &responses).await;
     assert_eq!(outcome, Ok(()));
     assert_eq!(sent[0].0, "https://login.microsoftonline.com/tenant/oauth2/v2.0/token");
     assert!(sent[1].0.starts_with("https://a.blob.core.windows.net/c"), "{sent:?}");
@@ -175,7 +170,7 @@ async fn google_exchanges_the_service_account_token() {
         "bucket": "b", "serviceAccountName": "backups", "workloadIdentityProvider": cluster,
     }});
     let responses = [(StatusCode::OK, GOOGLE_TOKEN_RESPONSES[0]), EMPTY_LISTING];
-    let variables = [(crate::api::STORE_TOKEN_FILE_ENV_VAR, "TOKEN")];
+    let variables = [(STORE_TOKEN_FILE_ENV_VAR, "TOKEN")];
     let (outcome, sent) = try_open(store, &variables, &responses).await;
     assert_eq!(outcome, Ok(()));
     assert_eq!(sent[0].0, GOOGLE_STS_URL);
@@ -212,7 +207,7 @@ async fn only_transient_failures_of_the_token_exchange_are_retried() {
         "bucket": "b", "serviceAccountName": "backups",
         "workloadIdentityProvider": "projects/shop/locations/europe-west1/clusters/prod",
     }});
-    let variables = [(crate::api::STORE_TOKEN_FILE_ENV_VAR, "TOKEN")];
+    let variables = [(STORE_TOKEN_FILE_ENV_VAR, "TOKEN")];
     let unavailable = (StatusCode::SERVICE_UNAVAILABLE, "later");
     let throttled = (StatusCode::TOO_MANY_REQUESTS, "later");
     let responses =
