@@ -131,9 +131,8 @@ mod tests {
     fn restore_target_is_a_revision_or_time_and_errors_quote_the_value() {
         let to = |to| {
             let restore = json!({"backupRef": {"name": "b"}, "to": to});
-            serde_json::from_value::<Restore>(restore)
-                .expect("any value deserializes")
-                .restore_target()
+            let restore: Restore = serde_json::from_value(restore).expect("any value deserializes");
+            restore.restore_target()
         };
         for written in [json!(812_344), json!("812344"), json!(" 812344\n")] {
             assert_eq!(to(written), Ok(Some(RestoreTarget::Revision(812_344))));

@@ -43,9 +43,8 @@ impl ClientService {
             errors
                 .push(format!("{path}.metadata has {key}, which is reserved: choose another key"));
         }
-        if let Some(field) =
-            RESERVED_SERVICE_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
-        {
+        let reserved = RESERVED_SERVICE_FIELDS.into_iter().find(|it| self.spec.contains_key(*it));
+        if let Some(field) = reserved {
             errors.push(format!(
                 "{path}.spec.{field} is set by the operator: remove it, or create a separate \
                  Service"

@@ -107,9 +107,8 @@ pub(super) fn redact_secret_keys(written: &mut Value) {
 
 /// Whether a spec appears to request encryption, even if the field is misspelled or wrongly indented.
 pub(super) fn mentions_encryption(written: &Value) -> bool {
-    let is_ours = |name: &str| {
-        ["encryption", "encrypt", "recipients"].iter().any(|it| is_similar_name(name, it))
-    };
+    let our_fields = ["encryption", "encrypt", "recipients"];
+    let is_ours = |name: &str| our_fields.iter().any(|it| is_similar_name(name, it));
     match written {
         Value::String(text) => text.trim().starts_with("age1") || contains_age_secret_key(text),
         Value::Array(items) => items.iter().any(mentions_encryption),
@@ -145,12 +144,10 @@ mod tests {
 
     #[test]
     fn encryption_intent_is_detected_in_invalid_specs() {
+        let truncated = json!({"encryption": {"recipients": [PUBLIC_KEY, &PUBLIC_KEY[..61]]}});
         let other_kind = age::pq::Identity::generate().to_public().to_string();
         for (written, expected) in [
-            (
-                json!({"encryption": {"recipients": [PUBLIC_KEY, &PUBLIC_KEY[..61]]}}),
-                "recipients[1] is not an age public key",
-            ),
+            (truncated, "recipients[1] is not an age public key"),
             (json!({"encryption": {"recipients": [PUBLIC_KEY, other_kind]}}), "keys of one kind"),
             (json!({"encryption": {"recipients": []}}), "has 0 keys"),
             (json!({"encryption": {"recipient": PUBLIC_KEY}}), "did you mean recipients?"),
@@ -163,13 +160,11 @@ mod tests {
             assert!(spec.refused.concat().contains(expected), "{written}: {:?}", spec.refused);
             assert!(spec.encryption_unclear, "{written}");
         }
-        let right = spec_with_backup(
-            json!({"encryption": {"recipients": format!(" {PUBLIC_KEY}\n")}, "compression": "zstd"}),
-        );
+        let encryption = json!({"recipients": format!(" {PUBLIC_KEY}\n")});
+        let right = spec_with_backup(json!({"encryption": encryption, "compression": "zstd"}));
         assert_eq!((right.refused.len(), right.encryption_unclear), (0, false));
-        assert!(
-            !spec_with_backup(json!({"shedule": "@daily", "encryption": false})).encryption_unclear
-        );
+        let off = spec_with_backup(json!({"shedule": "@daily", "encryption": false}));
+        assert!(!off.encryption_unclear);
     }
 
     #[test]

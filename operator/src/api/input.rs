@@ -58,10 +58,7 @@ impl ParsedSpec {
     pub(super) fn parse(written: Value, schema: &Value) -> Self {
         let mut errors = Vec::new();
         let read = SpecParser(&mut errors).parse_value(written, schema, "spec");
-        let fields = match read {
-            Some(Value::Object(fields)) => fields,
-            _ => Map::new(),
-        };
+        let fields = if let Some(Value::Object(fields)) = read { fields } else { Map::new() };
         Self { fields, errors }
     }
 
@@ -111,11 +108,8 @@ impl SpecParser<'_> {
             _ if schema["format"] == RESTORE_TARGET_FORMAT => {
                 self.parse_string(as_integer(&value).map_or(value, Value::from), schema, path)
             }
-            _ if schema["x-kubernetes-int-or-string"] == true
-                || schema["format"] == QUANTITY_FORMAT =>
-            {
-                self.parse_quantity(&value, path)
-            }
+            _ if schema["x-kubernetes-int-or-string"] == true => self.parse_quantity(&value, path),
+            _ if schema["format"] == QUANTITY_FORMAT => self.parse_quantity(&value, path),
             _ => self.parse_string(value, schema, path),
         }
     }
@@ -147,12 +141,9 @@ impl SpecParser<'_> {
             let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
-            let value = match (has(&name), value) {
-                (false, Value::String(text)) if schema["type"] == "string" => {
-                    Some(Value::String(text))
-                }
-                (_, value) => self.parse_value(value, schema, &path),
-            };
+            let is_verbatim = !has(&name) && value.is_string() && schema["type"] == "string";
+            let value =
+                if is_verbatim { Some(value) } else { self.parse_value(value, schema, &path) };
             read.extend(value.map(|value| (name, value)));
         }
         let required = schema["required"].as_array().into_iter().flatten();
@@ -203,23 +194,19 @@ impl SpecParser<'_> {
         };
         if schema["maxItems"].as_u64().is_some_and(|max| items.len() as u64 > max) {
             let max = &schema["maxItems"];
-            return self.record_field_error(
-                path,
-                format!("{path} has {} items: the maximum is {max}", items.len()),
-            );
+            let message = format!("{path} has {} items: the maximum is {max}", items.len());
+            return self.record_field_error(path, message);
         }
-        let items = items.into_iter().enumerate();
-        let items = items.filter_map(|(at, item)| {
+        let items = items.into_iter().enumerate().filter_map(|(at, item)| {
             self.parse_value(item, &schema["items"], &format!("{path}[{at}]"))
         });
         Some(Value::Array(items.collect()))
     }
 
     fn parse_integer(&mut self, value: &Value, schema: &Value, path: &str) -> Option<Value> {
-        let bounds = [&schema["minimum"], &schema["maximum"]].map(as_integer);
-        let [min, max] = bounds;
-        let expected = match bounds {
-            [Some(min), Some(max)] => format!("a number from {min} to {max}"),
+        let [min, max] = [&schema["minimum"], &schema["maximum"]].map(as_integer);
+        let expected = match (min, max) {
+            (Some(min), Some(max)) => format!("a number from {min} to {max}"),
             _ => "a whole number".to_owned(),
         };
         let number = match value {
@@ -235,13 +222,10 @@ impl SpecParser<'_> {
 
     fn parse_quantity(&mut self, value: &Value, path: &str) -> Option<Value> {
         let text = value.as_str().map_or_else(|| value.to_string(), quantity::normalize_spelling);
-        match quantity::to_thousandths(&Quantity(text.clone())) {
-            Some(_) => Some(Value::String(text)),
-            None => self.record_field_error(
-                path,
-                format!("{path} is {value}: write a quantity such as 8Gi"),
-            ),
+        if quantity::to_thousandths(&Quantity(text.clone())).is_some() {
+            return Some(Value::String(text));
         }
+        self.record_field_error(path, format!("{path} is {value}: write a quantity such as 8Gi"))
     }
 
     fn parse_bool(&mut self, value: &Value, path: &str) -> Option<Value> {
@@ -282,13 +266,11 @@ impl SpecParser<'_> {
         if schema["minLength"].as_u64().is_some_and(|min| length < min) {
             return self.record_field_error(path, format!("{path} is empty"));
         }
-        match schema["maxLength"].as_u64().filter(|max| length > *max) {
-            Some(max) => self.record_field_error(
-                path,
-                format!("{path} has {length} characters: the maximum is {max}"),
-            ),
-            None => Some(Value::String(text)),
+        if let Some(max) = schema["maxLength"].as_u64().filter(|max| length > *max) {
+            let message = format!("{path} has {length} characters: the maximum is {max}");
+            return self.record_field_error(path, message);
         }
+        Some(Value::String(text))
     }
 }
 
@@ -363,6 +345,7 @@ mod tests {
     #[test]
     #[expect(clippy::too_many_lines, reason = "a table, one row for each form")]
     fn unambiguous_variants_parse_like_the_canonical_form() {
+        let storage = |fields: Value| json!({"storage": fields});
         for (written, clean) in [
             (json!({"version": "v3.6.17"}), json!({"version": "3.6.17"})),
             (json!({"version": " 3.6.17\n"}), json!({"version": "3.6.17"})),
@@ -423,10 +406,7 @@ mod tests {
                 }}),
                 json!({"backup": {"store": {"volume": {"claimName": "b"}}, "keep": {"last": 100}}}),
             ),
-            (
-                json!({"storage": {"Size": "100Gi", "size": "50Gi"}}),
-                json!({"storage": {"size": "50Gi"}}),
-            ),
+            (storage(json!({"Size": "100Gi", "size": "50Gi"})), storage(json!({"size": "50Gi"}))),
             (json!(null), json!({})),
         ] {
             let read = parse_cluster_spec(written.clone());
@@ -439,6 +419,7 @@ mod tests {
 
     #[test]
     fn invalid_values_are_reported_with_path_and_fix() {
+        let with_max_age = |store: Value| json!({"backup": {"store": store, "maxAge": "old"}});
         for (written, expected) in [
             (json!({"size": 11}), "spec.size is 11: write a number from 0 to 9"),
             (json!({"size": -1}), "spec.size"),
@@ -467,14 +448,8 @@ mod tests {
             (json!({"image": ["a"]}), "expected a string"),
             (json!({"backup": true}), "spec.backup.store is missing"),
             (json!({"backup": {"store": {}}}), "exactly one of s3, gcs, azure and volume"),
-            (
-                json!({"backup": {"store": {"volume": "b"}, "maxAge": "old"}}),
-                "spec.backup.store.volume",
-            ),
-            (
-                json!({"backup": {"store": {"volume": {"claimName": "b"}}, "maxAge": "old"}}),
-                "such as 13h or 90m",
-            ),
+            (with_max_age(json!({"volume": "b"})), "spec.backup.store.volume"),
+            (with_max_age(json!({"volume": {"claimName": "b"}})), "such as 13h or 90m"),
             (json!({"bootstrap": {"restore": {}}}), "either backupRef, or store and cluster"),
             (json!({"tls": {"secretRef": "a", "issuerRef": "b"}}), "set one of them"),
             (
@@ -493,11 +468,9 @@ mod tests {
         let backup: EtcdBackupSpec =
             serde_json::from_value(json!({"clusterRef": "demo "})).expect("a backup");
         assert_eq!((backup.cluster_ref.name.as_str(), backup.refused.len()), ("demo", 0));
-        let user: EtcdUserSpec = serde_json::from_value(json!({
-            "clusterRef": {"name": "demo"},
-            "permissions": {"prefix": "/shop/ ", "access": "read"},
-        }))
-        .expect("a user");
+        let permissions = json!({"prefix": "/shop/ ", "access": "read"});
+        let user = json!({"clusterRef": {"name": "demo"}, "permissions": permissions});
+        let user: EtcdUserSpec = serde_json::from_value(user).expect("a user");
         assert_eq!(user.permissions[0].prefix.as_deref(), Some("/shop/ "), "keys are not trimmed");
         assert_eq!(user.refused, []);
         for spec in [json!({}), json!({"clusterRef": 5, "permissions": [{}]}), json!([])] {
@@ -516,10 +489,9 @@ mod tests {
             let target = spec.bootstrap.expect("a bootstrap").restore.restore_target();
             target.map(|it| it.expect("a target").to_string())
         };
-        for time in
-            ["2026-12-20T10:03:00Z", " 2026-12-20T11:03:00+01:00", "2026-12-20 10:03:00 UTC"]
-        {
-            assert_eq!(target(json!(time)).as_deref(), Ok("2026-12-20T10:03:00Z"));
+        let utc = "2026-12-20T10:03:00Z";
+        for time in [utc, " 2026-12-20T11:03:00+01:00", "2026-12-20 10:03:00 UTC"] {
+            assert_eq!(target(json!(time)).as_deref(), Ok(utc));
         }
         for revision in [json!(812_344), json!(812_344.0), json!("812344")] {
             assert_eq!(target(revision).as_deref(), Ok("812344"));

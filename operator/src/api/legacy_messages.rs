@@ -69,18 +69,14 @@ mod tests {
     #[test]
     fn backup_messages_of_earlier_builds_have_a_reason() {
         use BackupWaitReason::*;
+        let no_quorum = "attempt 2 failed: member demo-1 cannot confirm a read with the others";
+        let no_etcdutl = "attempt 1 failed: the image of the members has no etcdutl, without which";
         for (message, reason) in [
             ("attempt 1 failed: failed to read a snapshot from member demo-0", MemberUnavailable),
-            (
-                "attempt 2 failed: member demo-1 cannot confirm a read with the others",
-                MemberUnavailable,
-            ),
+            (no_quorum, MemberUnavailable),
             ("attempt 1 failed: failed to store a.db.age: no room", UploadFailed),
             ("attempt 1 failed: without its key, nothing leads to b", RestoreSourceUnusable),
-            (
-                "attempt 1 failed: the image of the members has no etcdutl, without which",
-                EtcdutlMissing,
-            ),
+            (no_etcdutl, EtcdutlMissing),
             ("no member of demo is healthy: a backup is made once one is", NoHealthyMember),
             ("attempt 3 failed: Evicted: full", AttemptFailed),
             ("ErrImagePull", NotStarted),
@@ -96,18 +92,13 @@ mod tests {
         let reverting = "the backup is being restored (taken back: the cluster starts as it was once the first member \
                          has stopped)";
         let advice = "recover from demo-1: `kubectl annotate etcdcluster demo etcd.etcd.io/recover-quorum=c/1`";
-        let read = |status| {
-            (
-                reported_restore_failure(&status),
-                reports_restore_reverting(&status),
-                mentions_quorum_recovery(&status),
-            )
+        let read = |kind: &str, message: &str| {
+            let status = with_condition(kind, message);
+            let failure = reported_restore_failure(&status);
+            (failure, reports_restore_reverting(&status), mentions_quorum_recovery(&status))
         };
-        assert_eq!(
-            read(with_condition(DEGRADED, failed)),
-            (Some("no bucket".into()), false, false)
-        );
-        assert_eq!(read(with_condition(PROGRESSING, reverting)), (None, true, false));
-        assert_eq!(read(with_condition(DEGRADED, advice)), (None, false, true));
+        assert_eq!(read(DEGRADED, failed), (Some("no bucket".into()), false, false));
+        assert_eq!(read(PROGRESSING, reverting), (None, true, false));
+        assert_eq!(read(DEGRADED, advice), (None, false, true));
     }
 }

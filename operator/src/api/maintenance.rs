@@ -76,8 +76,7 @@ impl MaintenanceWindow {
         let (schedule, length, zone) = self.parse_fields()?;
         // `Schedule` has no time zone support, so evaluate it on local wall-clock time as if that were UTC.
         let wall = |time: Timestamp| {
-            let wall = zone.to_datetime(time).to_zoned(TimeZone::UTC);
-            wall.map_or(time, |it| it.timestamp())
+            zone.to_datetime(time).to_zoned(TimeZone::UTC).map_or(time, |it| it.timestamp())
         };
         let instant = |time: Timestamp| {
             let wall = TimeZone::UTC.to_datetime(time);
@@ -85,9 +84,8 @@ impl MaintenanceWindow {
         };
         // When clocks go back, a local hour repeats. A window that opened during that hour stays open.
         let (from, until) = (wall(now) - MAX_DST_SHIFT, wall(now) + MAX_DST_SHIFT);
-        let earlier = successors(schedule.last_at_or_before(until), |it| {
-            schedule.last_at_or_before(*it - ONE_SECOND)
-        });
+        let previous = |time: &Timestamp| schedule.last_at_or_before(*time - ONE_SECOND);
+        let earlier = successors(schedule.last_at_or_before(until), previous);
         let opened =
             earlier.take(MAX_CRON_OCCURRENCES).find(|it| instant(*it).is_some_and(|it| it <= now));
         let ends = opened.and_then(|it| instant(it.checked_add(length).ok()?));
@@ -128,14 +126,11 @@ impl Maintenance {
 
     /// Returns whether any window is open at `now` or, if not, when the next one opens. Ignores invalid windows.
     pub(crate) fn state_at(&self, now: Timestamp) -> MaintenanceWindowState {
+        use MaintenanceWindowState::{Closed, Open};
         let states = self.windows.iter().filter_map(|window| window.state_at(now).ok());
-        states.fold(MaintenanceWindowState::Closed(None), |all, next| match (all, next) {
-            (MaintenanceWindowState::Open, _) | (_, MaintenanceWindowState::Open) => {
-                MaintenanceWindowState::Open
-            }
-            (MaintenanceWindowState::Closed(one), MaintenanceWindowState::Closed(other)) => {
-                MaintenanceWindowState::Closed([one, other].into_iter().flatten().min())
-            }
+        states.fold(Closed(None), |all, next| match (all, next) {
+            (Open, _) | (_, Open) => Open,
+            (Closed(one), Closed(other)) => Closed([one, other].into_iter().flatten().min()),
         })
     }
 }

@@ -152,6 +152,7 @@ fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);
     let values = values.map(|all| all.iter().filter_map(Value::as_str).collect::<Vec<_>>());
+    let is_int_or_string = schema.contains_key("x-kubernetes-int-or-string");
     let hint = match (values, kind) {
         (Some(values), _) => format!("One of {}.", values.join(", ")),
         (None, Some("boolean")) => "true or false.".to_owned(),
@@ -159,9 +160,7 @@ fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
         (None, Some("integer" | "number")) => "A number.".to_owned(),
         (None, Some("string")) => "A string.".to_owned(),
         (None, Some("array")) => "A list.".to_owned(),
-        _ if schema.contains_key("x-kubernetes-int-or-string") => {
-            "A string or a number.".to_owned()
-        }
+        _ if is_int_or_string => "A string or a number.".to_owned(),
         _ => return,
     };
     if let Some(Value::String(description)) = schema.get_mut("description") {
@@ -196,15 +195,13 @@ mod tests {
     fn a_field_without_a_schema_type_states_its_type() {
         let crd = json!(crate::api::crds()[0]);
         let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+        let run_as_user = "/properties/podTemplate/properties/securityContext/properties/runAsUser";
         for (field, ending) in [
             ("/properties/version", "A string."),
             ("/properties/backup/properties/schedule", "A string."),
             ("/properties/tls/properties/dnsNames", "A list."),
             ("/properties/tls", "An object."),
-            (
-                "/properties/podTemplate/properties/securityContext/properties/runAsUser",
-                "A number.",
-            ),
+            (run_as_user, "A number."),
         ] {
             let description = spec.pointer(field).and_then(|it| it["description"].as_str());
             assert!(description.is_some_and(|it| it.ends_with(ending)), "{field}: {description:?}");
@@ -224,10 +221,8 @@ mod tests {
             }
         }
         for crd in crate::api::crds().map(|crd| json!(crd)) {
-            check(
-                &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"],
-                "spec",
-            );
+            let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+            check(&schema["properties"]["spec"], "spec");
         }
     }
 }

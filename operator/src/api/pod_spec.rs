@@ -91,13 +91,12 @@ impl PodTemplate {
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();
             let mut paths = mounts.filter_map(|it| it["mountPath"].as_str());
-            let taken = paths.find(|path| is_under_reserved_mount_path(path));
-            errors.extend(taken.map(|path| {
-                format!(
+            if let Some(path) = paths.find(|path| is_under_reserved_mount_path(path)) {
+                errors.push(format!(
                     "{prefix}.containers has the mountPath {path}, which overlaps a volume that \
                      the operator mounts: choose another path"
-                )
-            }));
+                ));
+            }
         }
         let mut volumes = array_items(&self.spec, "volumes").filter_map(|it| it["name"].as_str());
         if let Some(name) =
@@ -271,19 +270,17 @@ mod tests {
                 "volumeMounts": [{"name": "config"}]}],
         });
         template.merge_into_pod(&mut pod, "data-0f48f0d5");
-        assert_eq!(
-            pod,
-            json!({
-                "serviceAccountName": "etcd",
-                "volumes": [{"name": "config"}, {"name": "jwt", "secret": {"secretName": "jwt"}}],
-                "containers": [
-                    {"name": "etcd", "image": "etcd:1",
-                     "env": [{"name": "GOMAXPROCS", "value": "4"}, {"name": "GOGC", "value": "50"}],
-                     "volumeMounts": [{"name": "config"}, {"name": "jwt", "mountPath": "/jwt"}]},
-                    {"name": "proxy", "image": "proxy:1"},
-                ],
-            })
-        );
+        let expected = json!({
+            "serviceAccountName": "etcd",
+            "volumes": [{"name": "config"}, {"name": "jwt", "secret": {"secretName": "jwt"}}],
+            "containers": [
+                {"name": "etcd", "image": "etcd:1",
+                 "env": [{"name": "GOMAXPROCS", "value": "4"}, {"name": "GOGC", "value": "50"}],
+                 "volumeMounts": [{"name": "config"}, {"name": "jwt", "mountPath": "/jwt"}]},
+                {"name": "proxy", "image": "proxy:1"},
+            ],
+        });
+        assert_eq!(pod, expected);
     }
 
     #[test]
@@ -316,9 +313,8 @@ mod tests {
     fn mount_paths_are_compared_by_component() {
         let is_accepted = |path: &str| {
             let mounts = json!([{"name": "x", "mountPath": path}]);
-            template(json!({"containers": [{"name": "etcd", "volumeMounts": mounts}]}))
-                .validation_errors()
-                .is_empty()
+            let spec = json!({"containers": [{"name": "etcd", "volumeMounts": mounts}]});
+            template(spec).validation_errors().is_empty()
         };
         for path in ["/etc/etcd-secret", "/var/lib/etcd-backup", "/etc/etcd-tls-old"] {
             assert!(is_accepted(path), "{path}");

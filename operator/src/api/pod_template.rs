@@ -104,12 +104,10 @@ impl PodMetadata {
     /// Returns the first label or annotation key that is reserved for the operator or Kubernetes.
     #[must_use]
     pub fn first_reserved_key(&self) -> Option<&str> {
+        let is_ours = |key: &str| key.starts_with(OPERATOR_METADATA_KEY_PREFIX);
         let mut labels = self.labels.keys();
-        let label = labels.find(|key| {
-            key.starts_with(OPERATOR_METADATA_KEY_PREFIX) || RESERVED_LABELS.contains(&key.as_str())
-        });
-        let annotation =
-            || self.annotations.keys().find(|key| key.starts_with(OPERATOR_METADATA_KEY_PREFIX));
+        let label = labels.find(|key| is_ours(key) || RESERVED_LABELS.contains(&key.as_str()));
+        let annotation = || self.annotations.keys().find(|key| is_ours(key));
         label.or_else(annotation).map(String::as_str)
     }
 }

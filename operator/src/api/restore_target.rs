@@ -106,13 +106,8 @@ mod tests {
     #[test]
     fn time_zone_may_be_separated_by_spaces() {
         let expected = "2026-12-26T07:09:31Z".parse::<RestoreTarget>();
-        for zone in [
-            "07:09:31 UTC",
-            "07:09:31  gmt",
-            "02:09:31 -0500",
-            "08:09:31 +01:00",
-            "08:09:31 +0100 CET",
-        ] {
+        let offsets = ["02:09:31 -0500", "08:09:31 +01:00", "08:09:31 +0100 CET"];
+        for zone in ["07:09:31 UTC", "07:09:31  gmt"].into_iter().chain(offsets) {
             assert_eq!(format!("2026-12-26 {zone}").parse::<RestoreTarget>(), expected, "{zone}");
         }
         // An abbreviation alone is ambiguous.

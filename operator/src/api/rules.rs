@@ -109,12 +109,10 @@ impl BackupOptions {
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
         errors.extend(pasted_secret_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
-        let age = self.max_age.as_ref();
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
-        if let Some(age) = age.filter(|it| !is_age(it)) {
-            errors.push(format!(
-                "spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m"
-            ));
+        if let Some(age) = self.max_age.as_ref().filter(|it| !is_age(it)) {
+            let why = format!("spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m");
+            errors.push(why);
         }
         if let Some(continuous) = &self.continuous {
             let (path, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
@@ -167,12 +165,8 @@ impl Restore {
         let path = "spec.bootstrap.restore";
         let mut errors =
             Vec::from_iter(pasted_secret_key_error(self.identity_secret_ref.as_ref(), path));
-        let fields = [
-            self.backup_ref.is_some(),
-            self.cluster.is_some(),
-            self.file.is_some(),
-            self.data_dir.is_some(),
-        ];
+        let Self { backup_ref, cluster, file, data_dir, .. } = self;
+        let fields = [backup_ref.is_some(), cluster.is_some(), file.is_some(), data_dir.is_some()];
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
             errors.push(format!(
@@ -192,10 +186,8 @@ impl Restore {
         }
         let store = self.store.iter();
         errors.extend(store.flat_map(|it| it.validation_errors(&format!("{path}.store"))));
-        let is_name = |part: &str| {
-            !part.is_empty()
-                && part.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-        };
+        let is_name_byte = |it: u8| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        let is_name = |part: &str| !part.is_empty() && part.bytes().all(is_name_byte);
         let is_cluster = |text: &String| {
             (2..=3).contains(&text.split('/').count()) && text.split('/').all(is_name)
         };
@@ -215,6 +207,7 @@ impl Store {
         let provider =
             google.map(|it| it.workload_identity_provider.as_deref().unwrap_or_default());
         let azure = self.azure.as_ref().filter(|it| it.service_account_name.is_some());
+        let account = azure.map(|it| it.account.as_deref().unwrap_or_default());
         if self.volume.is_none() && !named {
             Some("has no credentials: set credentialsSecretRef or serviceAccountName")
         } else if provider.is_some_and(|it| google_audiences(it).is_none()) {
@@ -223,9 +216,7 @@ impl Store {
                  to projects/PROJECT/locations/LOCATION/clusters/CLUSTER on GKE, or to \
                  projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER",
             )
-        } else if azure
-            .is_some_and(|it| it.account.as_deref().unwrap_or_default().trim().is_empty())
-        {
+        } else if account.is_some_and(|it| it.trim().is_empty()) {
             Some(
                 "has a serviceAccountName but no account: set account to the name of the \
                  storage account",

@@ -10,11 +10,7 @@ use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
 
 /// Schema of a Kubernetes quantity, such as `8Gi`.
 pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "string",
-        "maxLength": 32,
-        "format": QUANTITY_FORMAT,
-    })
+    json_schema!({"type": "string", "maxLength": 32, "format": QUANTITY_FORMAT})
 }
 
 /// Schema of `status.conditions`. The list is a map keyed by `type`, so another controller can add its own conditions
@@ -49,11 +45,7 @@ pub(super) fn anything(_: &mut SchemaGenerator) -> Schema {
 
 /// Schema of a string map, such as labels or annotations.
 pub(super) fn keys_and_values(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "object",
-        "maxProperties": 64,
-        "additionalProperties": {"type": "string"},
-    })
+    json_schema!({"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string"}})
 }
 
 pub(super) fn affinity(_: &mut SchemaGenerator) -> Schema {
@@ -89,8 +81,7 @@ pub(super) fn pull_secrets(_: &mut SchemaGenerator) -> Schema {
 fn kubernetes_type_schema(name: &str) -> Schema {
     let all: Value =
         serde_json::from_str(include_str!("kubernetes-types.json")).unwrap_or_default();
-    let found = all[name].as_object().cloned();
-    found.unwrap_or_default().into()
+    all[name].as_object().cloned().unwrap_or_default().into()
 }
 
 #[cfg(test)]

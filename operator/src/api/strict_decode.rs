@@ -26,8 +26,7 @@ fn find_dropped_field(original: &Value, round_tripped: &Value, path: &str) -> Op
     };
     match (original, round_tripped) {
         (Value::Object(original), round_tripped) => {
-            let mut fields = original.iter().filter(|(_, value)| !is_empty(value));
-            fields.find_map(|(name, value)| {
+            original.iter().filter(|(_, value)| !is_empty(value)).find_map(|(name, value)| {
                 let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
                 match round_tripped.get(name) {
                     Some(round_tripped) => find_dropped_field(value, round_tripped, &path),

@@ -182,12 +182,8 @@ impl EtcdVersion {
     /// Checks that this etcd version can restore a backup created by etcd version `made`: the backup must not come from
     /// a later minor release. Passes if `made` cannot be parsed, which leaves the decision to etcd.
     pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupVersionTooNewError> {
-        match made.parse::<Self>() {
-            Ok(made) if made.is_later_minor_than(self) => {
-                Err(BackupVersionTooNewError { made, reader: self })
-            }
-            _ => Ok(()),
-        }
+        let too_new = made.parse::<Self>().ok().filter(|made| made.is_later_minor_than(self));
+        too_new.map_or(Ok(()), |made| Err(BackupVersionTooNewError { made, reader: self }))
     }
 
     #[must_use]
@@ -223,14 +219,10 @@ impl EtcdVersion {
 
     /// Checks that this version has no known bug that can lose members or data.
     pub fn check_known_bugs(self) -> Result<(), KnownBugError> {
-        match self.minor_release_info() {
-            Some(release) if self.patch < release.least => Err(KnownBugError {
-                version: self,
-                fault: release.fault,
-                least: Self { patch: release.least, ..self },
-            }),
-            _ => Ok(()),
-        }
+        let faulty = self.minor_release_info().filter(|release| self.patch < release.least);
+        let Some(release) = faulty else { return Ok(()) };
+        let least = Self { patch: release.least, ..self };
+        Err(KnownBugError { version: self, fault: release.fault, least })
     }
 
     /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The

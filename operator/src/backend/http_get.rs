@@ -58,8 +58,7 @@ where
 /// Parses the integer value of a metric without labels (Prometheus documentation, "Exposition formats").
 #[must_use]
 pub fn parse_metric(page: &str, name: &str) -> Option<u64> {
-    let mut lines = page.lines();
-    parse_sample_value(lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
+    parse_sample_value(page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?)
 }
 
 /// Returns the value of the metric `name` in `page`, from the sample that has `label` (written as `KEY="VALUE"`).

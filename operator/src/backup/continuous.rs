@@ -35,8 +35,7 @@ pub(super) fn continuous_backup_condition(
     if let Some(since) = log.stalled_since.or(archiver.and_then(|it| it.silent_since))
         && (log.was_behind || now.duration_since(since) >= stall_timeout(backups))
     {
-        let latest = backups.latest.as_ref();
-        let latest = latest.and_then(|it| Some((it.name.as_ref()?, it.time?)));
+        let latest = backups.latest.as_ref().and_then(|it| Some((it.name.as_ref()?, it.time?)));
         let latest = latest
             .map(|(name, time)| format!("; the latest full backup, {name}, was taken at {time}"));
         let why = archiver.map_or("the log archiver pod does not exist", |it| {
@@ -87,14 +86,11 @@ mod tests {
 
     fn backups(archiver: LogArchiverPodView, known: ContinuousStatus) -> BackupsView {
         let continuous = Some(Continuous::default());
+        let (name, time) = (Some("b".to_owned()), Some(at("06:00:00")));
         BackupsView {
             options: BackupOptions { continuous, ..BackupOptions::default() },
             since: Some(at("01:00:00")),
-            latest: Some(LatestBackup {
-                name: Some("b".to_owned()),
-                time: Some(at("06:00:00")),
-                ..LatestBackup::default()
-            }),
+            latest: Some(LatestBackup { name, time, ..LatestBackup::default() }),
             log: ContinuousBackupView { follower: Some(archiver), known, ..Default::default() },
             ..BackupsView::default()
         }
@@ -128,10 +124,8 @@ mod tests {
     #[test]
     fn after_a_gap_recovery_starts_at_the_next_full_backup() {
         let known = ContinuousStatus { following: true, since: Some(Time(at("02:00:00"))) };
-        let lost = LogArchiverPodView {
-            wants_backup: Some(at("07:00:00")),
-            ..stalled_archiver("07:00:00")
-        };
+        let wants_backup = Some(at("07:00:00"));
+        let lost = LogArchiverPodView { wants_backup, ..stalled_archiver("07:00:00") };
         let lost =
             continuous_backup_status(&backups(lost, known)).expect("continuous backup is enabled");
         assert_eq!(lost, ContinuousStatus::default());

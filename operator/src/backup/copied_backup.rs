@@ -40,11 +40,8 @@ pub(crate) fn is_copy_from_earlier_cluster(
     }
     let Some(since) = cluster.creation_timestamp().map(|it| it.0) else { return false };
     let scheduled = annotation(SCHEDULED_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
-    let in_name = || {
-        parse_time_from_name(&name, &cluster.name_any())
-            .map(|it| it.saturating_add(MAX_OFFSET_BEHIND_UTC))
-    };
-    let time = scheduled.or_else(|| in_name()?.ok());
+    let in_name = || parse_time_from_name(&name, &cluster.name_any());
+    let time = scheduled.or_else(|| in_name()?.saturating_add(MAX_OFFSET_BEHIND_UTC).ok());
     time.is_some_and(|time| time < since)
 }
 

@@ -88,8 +88,7 @@ fn drill_result(cluster: &DrillCluster, now: Timestamp) -> Option<Result<Option<
 /// Returns the scheduled time of the restore test (drill) that is due at `now`, or `None` if no drill is due.
 fn due_drill_time(backups: &BackupsView, now: Timestamp) -> Option<Timestamp> {
     let schedule: Schedule = backups.options.drill.as_ref()?.parse().ok()?;
-    let last = backups.drill.scheduled.as_ref().map(|it| it.0);
-    let last = last.or(backups.since)?;
+    let last = backups.drill.scheduled.as_ref().map(|it| it.0).or(backups.since)?;
     schedule.last_at_or_before(now).filter(|time| *time > last)
 }
 
@@ -129,48 +128,44 @@ mod tests {
     #[test]
     fn a_drill_starts_once_and_is_recorded_before_cleanup() {
         let none = DrillStatus::default();
-        let step = |drill: &DrillStatus, cluster: Option<&DrillCluster>, now| {
-            drill_at(drill.clone(), cluster, now)
-        };
-        assert_eq!(step(&none, None, "02:59:59").0, DrillStep::Wait);
-        let backup = "b".to_owned();
-        let (begin, started) = step(&none, None, "03:00:05");
-        assert_eq!(begin, DrillStep::Begin { backup });
-        assert_eq!(step(&started, None, "03:00:20").0, DrillStep::Wait);
+        assert_eq!(drill_at(&none, None, "02:59:59").0, DrillStep::Wait);
+        let (begin, started) = drill_at(&none, None, "03:00:05");
+        assert_eq!(begin, DrillStep::Begin { backup: "b".to_owned() });
+        assert_eq!(drill_at(&started, None, "03:00:20").0, DrillStep::Wait);
         let restored = cluster(Some(Ok(None)), None);
         // The operator crashed before it recorded the start of the drill.
-        let (wait, recorded) = step(&none, Some(&restored), "03:01:00");
+        let (wait, recorded) = drill_at(&none, Some(&restored), "03:01:00");
         assert_eq!((wait, recorded.passed), (DrillStep::Wait, Some(true)));
         assert_eq!(recorded.scheduled, started.scheduled);
-        assert_eq!(step(&recorded, Some(&restored), "03:01:01").0, DrillStep::CleanUp);
-        assert_eq!(step(&recorded, None, "03:02:00").0, DrillStep::Wait);
+        assert_eq!(drill_at(&recorded, Some(&restored), "03:01:01").0, DrillStep::CleanUp);
+        assert_eq!(drill_at(&recorded, None, "03:02:00").0, DrillStep::Wait);
     }
 
     fn drill_at(
-        status: DrillStatus,
+        status: &DrillStatus,
         cluster: Option<&DrillCluster>,
         now: &str,
     ) -> (DrillStep, DrillStatus) {
-        plan_drill(&backups(status), cluster, at(now))
+        plan_drill(&backups(status.clone()), cluster, at(now))
     }
 
     #[test]
     fn a_failing_or_slow_drill_times_out() {
         let damaged = cluster(None, Some("backup b is damaged"));
-        let passed = |now| drill_at(DrillStatus::default(), Some(&damaged), now).1;
+        let passed = |now| drill_at(&DrillStatus::default(), Some(&damaged), now).1;
         assert_eq!(passed("03:15:00").passed, None);
         let failed = passed("03:15:10");
         assert_eq!(failed.passed, Some(false));
         assert_eq!(failed.message.as_deref(), Some("backup b is damaged"));
         let slow = cluster(None, None);
-        let passed = |now| drill_at(DrillStatus::default(), Some(&slow), now).1.passed;
+        let passed = |now| drill_at(&DrillStatus::default(), Some(&slow), now).1.passed;
         assert_eq!((passed("09:00:00"), passed("10:00:10")), (None, Some(false)));
     }
 
     #[test]
     fn a_drill_that_could_not_compare_says_so() {
         let restored = cluster(Some(Ok(Some("not compared".to_owned()))), None);
-        let recorded = drill_at(DrillStatus::default(), Some(&restored), "03:01:00").1;
+        let recorded = drill_at(&DrillStatus::default(), Some(&restored), "03:01:00").1;
         assert_eq!(recorded.passed, Some(true), "etcd started from the backup");
         assert_eq!(recorded.message.as_deref(), Some("not compared"));
     }

@@ -53,17 +53,15 @@ pub fn backed_up_condition(
     if let Some(message) = invalid {
         return Some((false, "InvalidSchedule", message));
     }
-    match freshness_condition(backups, now) {
-        Some(missing @ (false, ..)) => Some(missing),
-        fresh => {
-            let (behind, fresh) = match continuous::continuous_backup_condition(backups, now) {
-                Some(behind @ (false, ..)) => (Some(behind), None),
-                continuous => (None, continuous.or(fresh)),
-            };
-            let failed = behind.or_else(|| drill_failed_condition(backups));
-            failed.or_else(|| Some(with_drill_warning(backups, fresh?)))
-        }
-    }
+    let fresh = match freshness_condition(backups, now) {
+        Some(missing @ (false, ..)) => return Some(missing),
+        fresh => fresh,
+    };
+    let fresh = match continuous::continuous_backup_condition(backups, now) {
+        Some(behind @ (false, ..)) => return Some(behind),
+        continuous => continuous.or(fresh),
+    };
+    drill_failed_condition(backups).or_else(|| Some(with_drill_warning(backups, fresh?)))
 }
 
 fn with_drill_warning(
@@ -93,19 +91,15 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
     let failing = latest.failing.map(|(_, why)| why);
     let because = failing
         .map_or_else(String::new, |why| format!("; a newer backup has not completed: {why}"));
-    Some(match (latest.name, now < until) {
-        (Some(name), true) => {
-            (true, "Fresh", format!("{name} has every write up to {last}{because}"))
-        }
-        (Some(name), false) => (
-            false,
-            "TooOld",
-            format!("the latest backup, {name}, is too old: it was taken at {last}{because}"),
-        ),
-        (None, _) => {
-            (false, "NeverYet", format!("there is no backup of this cluster yet{because}"))
-        }
-    })
+    let Some(name) = latest.name else {
+        let message = format!("there is no backup of this cluster yet{because}");
+        return Some((false, "NeverYet", message));
+    };
+    if now < until {
+        return Some((true, "Fresh", format!("{name} has every write up to {last}{because}")));
+    }
+    let message = format!("the latest backup, {name}, is too old: it was taken at {last}{because}");
+    Some((false, "TooOld", message))
 }
 
 #[must_use]
@@ -113,10 +107,8 @@ pub fn backup_status(backups: &BackupsView) -> BackupStatus {
     let latest = backups.latest.clone().unwrap_or_default();
     let scheduled = backups.scheduled;
     let schedule = backups.options.schedule.as_deref().map(str::parse::<Schedule>);
-    let next = schedule
-        .and_then(Result::ok)
-        .zip(scheduled.or(backups.since))
-        .and_then(|(schedule, last)| schedule.next_after(last));
+    let schedule_and_last = schedule.and_then(Result::ok).zip(scheduled.or(backups.since));
+    let next = schedule_and_last.and_then(|(schedule, last)| schedule.next_after(last));
     BackupStatus {
         last: latest.name,
         time: latest.time.map(Time),
@@ -152,11 +144,8 @@ mod tests {
             latest,
             ..BackupsView::default()
         };
-        let latest = LatestBackup {
-            name: Some("b".to_owned()),
-            time: Some(at("2026-12-18T09:00:00Z")),
-            ..LatestBackup::default()
-        };
+        let (name, time) = (Some("b".to_owned()), Some(at("2026-12-18T09:00:00Z")));
+        let latest = LatestBackup { name, time, ..LatestBackup::default() };
         let never = backed_up_condition(&backups(None), at(now)).map(|it| it.0);
         assert_ne!(never, Some(true));
         backed_up_condition(&backups(Some(latest)), at(now))

@@ -133,10 +133,8 @@ mod tests {
             ..EtcdOptions::default()
         };
         assert_eq!(EtcdOptionDefaults::Lasting.fill_in_etcd_options(&explicit, 1 << 30), explicit);
-        let by_revision = EtcdOptions {
-            auto_compaction_mode: Some(AutoCompactionMode::Revision),
-            ..EtcdOptions::default()
-        };
+        let auto_compaction_mode = Some(AutoCompactionMode::Revision);
+        let by_revision = EtcdOptions { auto_compaction_mode, ..EtcdOptions::default() };
         let history = |defaults: EtcdOptionDefaults| {
             defaults.fill_in_etcd_options(&by_revision, 1 << 30).auto_compaction_retention
         };

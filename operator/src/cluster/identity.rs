@@ -126,15 +126,13 @@ impl ClusterIdentity {
     /// terminating pods of a deleted cluster with the same name do not receive the new cluster's traffic.
     #[must_use]
     pub fn labels(&self) -> BTreeMap<String, String> {
-        [
+        let labels = [
             ("app.kubernetes.io/name", "etcd"),
             ("app.kubernetes.io/instance", self.name.as_str()),
             ("app.kubernetes.io/managed-by", "etcd-operator"),
             (CLUSTER_UID_LABEL, self.uid.as_str()),
-        ]
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect()
+        ];
+        labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
     }
 
     #[must_use]
@@ -186,25 +184,16 @@ impl ClusterIdentity {
     #[must_use]
     pub fn client_dns_names(&self) -> [String; 4] {
         let (service, namespace) = (self.client_service_name(), &self.namespace);
-        [
-            format!("{service}.{namespace}.svc.{}", self.domain),
-            format!("{service}.{namespace}.svc"),
-            format!("{service}.{namespace}"),
-            service,
-        ]
+        let qualified = format!("{service}.{namespace}.svc.{}", self.domain);
+        [qualified, format!("{service}.{namespace}.svc"), format!("{service}.{namespace}"), service]
     }
 
     /// Returns the host names for reaching a single member: wildcards below the peer Service, and loopback addresses.
     #[must_use]
     pub fn member_dns_names(&self) -> [String; 5] {
         let members = format!("*.{}.{}.svc", self.peer_service_name(), self.namespace);
-        [
-            format!("{members}.{}", self.domain),
-            members,
-            "localhost".to_owned(),
-            "127.0.0.1".to_owned(),
-            "::1".to_owned(),
-        ]
+        let qualified = format!("{members}.{}", self.domain);
+        [qualified, members, "localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()]
     }
 
     #[must_use]
@@ -358,11 +347,8 @@ pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
 /// `NAMESPACE.svc.DOMAIN`, `svc.DOMAIN` and `DOMAIN`.
 #[must_use]
 pub fn domain_from_resolv_conf(resolver: &str) -> Option<&str> {
-    let mut searched = resolver
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("search"))
-        .flat_map(str::split_whitespace);
-    searched.find_map(|name| name.strip_prefix("svc."))
+    let search_lines = resolver.lines().filter_map(|line| line.trim().strip_prefix("search"));
+    search_lines.flat_map(str::split_whitespace).find_map(|name| name.strip_prefix("svc."))
 }
 
 /// Extracts the DNS domain from a URL, such as `cluster.local` from
@@ -412,11 +398,8 @@ mod tests {
     use super::*;
 
     fn demo_identity() -> ClusterIdentity {
-        ClusterIdentity {
-            namespace: "default".into(),
-            uid: "t1".into(),
-            ..ClusterIdentity::example()
-        }
+        let (namespace, uid) = ("default".into(), "t1".into());
+        ClusterIdentity { namespace, uid, ..ClusterIdentity::example() }
     }
 
     #[test]
@@ -471,10 +454,8 @@ mod tests {
         let (id, earlier) = (demo_identity(), "c1".to_owned());
         let new = (id.bootstrap_cluster_id(1), id.bootstrap_member_id(0));
         assert_eq!(id.restored_cluster_and_member_id("b", None), new);
-        let (one, other) = (
-            id.restored_cluster_and_member_id("b", Some(&earlier)),
-            id.restored_cluster_and_member_id("c", Some(&earlier)),
-        );
+        let one = id.restored_cluster_and_member_id("b", Some(&earlier));
+        let other = id.restored_cluster_and_member_id("c", Some(&earlier));
         assert!(one != new && one.0 != other.0 && one.1 != other.1);
     }
 

@@ -159,8 +159,7 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     if let Some((_, field)) = FLAGS_WITH_SPEC_FIELDS.iter().find(|(flag, _)| *flag == name) {
         return Some(format!("has a dedicated field: use spec.options.{field}"));
     }
-    let names: Vec<&str> = SUPPORTED_FLAGS.iter().map(|(name, ..)| *name).collect();
-    let names = names.join(", ");
+    let names = SUPPORTED_FLAGS.map(|(name, ..)| name).join(", ");
     Some(format!(
         "cannot be set, because the operator manages it or does not support it. Remove the flag. \
          The supported flags are {names}"
@@ -347,16 +346,15 @@ mod tests {
 
     #[test]
     fn values_that_stop_etcd_are_rejected() {
+        let with_openssl_name =
+            "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,ECDHE-RSA-AES256-GCM-SHA384";
         for (name, value) in [
             ("cors", "https://shop.example:443/"),
             ("cors", "*,https://shop.example:443"),
             ("cors", "shop.example:443"),
             ("cors", "ftp://shop.example:21"),
             ("cipher-suites", "\"TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256\""),
-            (
-                "cipher-suites",
-                "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,ECDHE-RSA-AES256-GCM-SHA384",
-            ),
+            ("cipher-suites", with_openssl_name),
             ("auth-token", "jwt"),
             ("auth-token", "JWT,sign-method=RS256,priv-key=/k"),
             ("auth-token", "jwt,sign-method=RS256"),
@@ -372,13 +370,12 @@ mod tests {
         ] {
             assert!(flag_error(name, value).is_some(), "{name}: {value}");
         }
-        for pair in [
-            [("tls-min-version", "TLS1.3"), ("tls-max-version", "TLS1.2")],
-            [
-                ("enable-distributed-tracing", "true"),
-                ("distributed-tracing-sampling-rate", "1000001"),
-            ],
-        ] {
+        let versions = [("tls-min-version", "TLS1.3"), ("tls-max-version", "TLS1.2")];
+        let tracing = [
+            ("enable-distributed-tracing", "true"),
+            ("distributed-tracing-sampling-rate", "1000001"),
+        ];
+        for pair in [versions, tracing] {
             assert!(flag_conflict(&flag_map(&pair)).is_some(), "{pair:?}");
         }
     }
@@ -405,10 +402,9 @@ mod tests {
         let message = INITIAL_CORRUPT_CHECK_MESSAGE;
         assert_eq!(why("--experimental-initial-corrupt-check", "true"), message);
         assert!(why("--feature-gates", "InitialCorruptCheck=true").ends_with(message));
-        assert_eq!(
-            why("feature-gates", "LeaseCheckpoint=true, CompactHashCheck=false,Other=true"),
-            "cannot be set directly; for LeaseCheckpoint, set the flag enable-lease-checkpoint; \
-             for CompactHashCheck, set spec.options.compactHashCheck; Other is not supported: remove it"
-        );
+        let gates = "LeaseCheckpoint=true, CompactHashCheck=false,Other=true";
+        let advice = "cannot be set directly; for LeaseCheckpoint, set the flag enable-lease-checkpoint; \
+             for CompactHashCheck, set spec.options.compactHashCheck; Other is not supported: remove it";
+        assert_eq!(why("feature-gates", gates), advice);
     }
 }

@@ -97,21 +97,18 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
              restore replaced the data, look for the old data in an EtcdBackup with the annotation \
              etcd.etcd.io/before-restore"
         );
-        return failed_backup_step(
-            seen,
-            status.with_wait_reason(BackupWaitReason::NotStarted, why),
-        );
+        let status = status.with_wait_reason(BackupWaitReason::NotStarted, why);
+        return failed_backup_step(seen, status);
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
+    let is_overdue =
+        || is_past_retry_timeout(seen, now) && pod.is_some_and(|it| is_past_start_timeout(it, now));
     match pod.map(|pod| &pod.state) {
         // The pod has not started, and the objects that it needs were deleted with the cluster.
         Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
             next_attempt_step(seen, status, now)
         }
-        Some(AgentState::Running { trouble: Some(why) })
-            if is_past_retry_timeout(seen, now)
-                && pod.is_some_and(|pod| is_past_start_timeout(pod, now)) =>
-        {
+        Some(AgentState::Running { trouble: Some(why) }) if is_overdue() => {
             let message = format!("attempt {} never started: {why}", status.attempts);
             failed_backup_step(seen, status.with_wait_reason(start_failure_reason(why), message))
         }
@@ -267,7 +264,7 @@ fn handle_pod_failure(
 
 fn next_attempt_step(
     seen: &ObservedBackup<'_>,
-    status: EtcdBackupStatus,
+    mut status: EtcdBackupStatus,
     now: Timestamp,
 ) -> BackupStep {
     let number = status.attempts + 1;
@@ -279,21 +276,15 @@ fn next_attempt_step(
                 return failed_backup_step(seen, status);
             }
             // Delete the last failed pod: it has no more information, and its cluster may be gone.
-            return BackupStep {
-                again: Some(POLL_INTERVAL),
-                ..BackupStep::final_step(seen, status)
-            };
+            let again = Some(POLL_INTERVAL);
+            return BackupStep { again, ..BackupStep::final_step(seen, status) };
         }
     };
-    let status = EtcdBackupStatus {
-        phase: BackupPhase::Running,
-        attempts: number,
-        store: Some(store.clone()),
-        ..status
-    };
-    let only_found = seen
-        .cluster
-        .is_some_and(|it| is_copy_from_earlier_cluster(seen.backup, it, seen.cluster_id));
+    status.phase = BackupPhase::Running;
+    status.attempts = number;
+    status.store = Some(store.clone());
+    let is_copy = |it: &EtcdCluster| is_copy_from_earlier_cluster(seen.backup, it, seen.cluster_id);
+    let only_found = seen.cluster.is_some_and(is_copy);
     let attempt = BackupAttempt { number, member, store, only_found };
     BackupStep { start: Some(attempt), ..BackupStep::status_only(status, Some(POLL_INTERVAL)) }
 }

@@ -32,9 +32,8 @@ fn resolve_cluster_and_store<'a>(
         return Err(why.message.clone());
     }
     let name = &seen.backup.spec.cluster_ref.name;
-    let cluster = seen
-        .cluster
-        .ok_or_else(|| format!("there is no EtcdCluster named {name} in this namespace"))?;
+    let missing = || format!("there is no EtcdCluster named {name} in this namespace");
+    let cluster = seen.cluster.ok_or_else(missing)?;
     if cluster.spec.encryption_unclear {
         return Err(format!(
             "EtcdCluster {name} requests encryption, but its spec is invalid: fix the errors that \

@@ -54,19 +54,13 @@ fn with_observed_backup(
         node: None,
         state,
     });
-    decide(&ObservedBackup {
-        backup,
-        cluster: Some(&cluster),
-        cluster_id: Some(cluster_id),
-        pod: pod.as_ref(),
-        has_image: true,
-    })
+    let (cluster, cluster_id) = (Some(&cluster), Some(cluster_id));
+    decide(&ObservedBackup { backup, cluster, cluster_id, pod: pod.as_ref(), has_image: true })
 }
 
 fn failed_pod_state(minute: u32) -> Option<AgentState> {
     let finished = format!("2026-12-20T06:{minute:02}:00Z").parse().ok();
-    let message = "no bucket".to_owned();
-    Some(AgentState::Failed { message, finished })
+    Some(AgentState::Failed { message: "no bucket".to_owned(), finished })
 }
 
 #[test]
@@ -85,13 +79,8 @@ fn an_invalid_store_blocks_the_backup() {
     let bucket = json!({"s3": {"bucket": "b", "endpoint": {"host": "minio"}}});
     cluster.spec = serde_json::from_value(json!({"backup": {"store": bucket}})).expect("a spec");
     let try_start = |backup: &EtcdBackup| {
-        let seen = ObservedBackup {
-            backup,
-            cluster: Some(&cluster),
-            cluster_id: None,
-            pod: None,
-            has_image: true,
-        };
+        let cluster = Some(&cluster);
+        let seen = ObservedBackup { backup, cluster, cluster_id: None, pod: None, has_image: true };
         let step = next_backup_step(&seen, at(0));
         (step.start.is_some(), step.status.message.unwrap_or_default())
     };
@@ -136,10 +125,7 @@ fn the_result_is_recorded_before_the_pod_is_deleted() {
 #[test]
 fn only_a_pod_that_never_starts_times_out() {
     let running = json!({"phase": "Running", "attempts": 1});
-    let state = |trouble: Option<&str>| {
-        let trouble = trouble.map(str::to_owned);
-        Some(AgentState::Running { trouble })
-    };
+    let state = |why: Option<&str>| Some(AgentState::Running { trouble: why.map(str::to_owned) });
     let unschedulable = state(Some("Unschedulable: 0/3 nodes are available"));
     let soon = decide(running.clone(), unschedulable.clone(), 59);
     assert_eq!(soon.status.phase, BackupPhase::Running);
@@ -152,20 +138,19 @@ fn only_a_pod_that_never_starts_times_out() {
 #[test]
 fn a_rejected_pod_is_reported_and_times_out() {
     let (backup, id) = (backup(json!({})), "c1".to_owned());
-    let refused = |minute| {
+    let blocked = |why: &str, is_refused: bool, minute: u32| {
         with_observed_backup(&backup, None, &id, |seen| {
-            blocked_backup_step(seen, "exceeded quota".to_owned(), true, at(minute))
+            blocked_backup_step(seen, why.to_owned(), is_refused, at(minute))
         })
     };
+    let refused = |minute| blocked("exceeded quota", true, minute);
     let rejected = refused(1);
     assert_eq!(rejected.status.message.as_deref(), Some("exceeded quota"));
     assert_eq!(rejected.status.phase, BackupPhase::Pending);
     assert!(rejected.again.is_some());
     assert_eq!(refused(60).status.phase, BackupPhase::Failed);
     // A backup that is queued behind others does not time out.
-    let waits = with_observed_backup(&backup, None, &id, |seen| {
-        blocked_backup_step(seen, "after b2".to_owned(), false, at(90))
-    });
+    let waits = blocked("after b2", false, 90);
     assert_eq!(waits.status.phase, BackupPhase::Pending);
     assert!(waits.again < rejected.again, "the other backup may end within seconds");
 }
@@ -222,13 +207,9 @@ fn a_restore_supersedes_only_the_failed_backup_before_an_upgrade() {
         let mut backup = backup(json!({"phase": phase, "clusterID": "c1"}));
         backup.annotations_mut().insert(annotation.to_owned(), "3.6.16".to_owned());
         let id = id.to_owned();
-        is_obsolete_upgrade_backup(&ObservedBackup {
-            backup: &backup,
-            cluster: None,
-            cluster_id: Some(&id),
-            pod: None,
-            has_image: true,
-        })
+        let (backup, cluster_id) = (&backup, Some(&id));
+        let seen = ObservedBackup { backup, cluster: None, cluster_id, pod: None, has_image: true };
+        is_obsolete_upgrade_backup(&seen)
     };
     assert!(superseded("Failed", BEFORE_UPGRADE_ANNOTATION, "c2"));
     assert!(!superseded("Failed", BEFORE_UPGRADE_ANNOTATION, "c1"));
