@@ -1,7 +1,7 @@
-//! Formats error chains for users, and identifies permanent API server errors.
+//! Formats errors with their causes for users, and identifies API server errors that a retry cannot fix.
 //!
-//! The chain includes the errors that `etcd-client` wraps; otherwise every unreachable member would show only
-//! "transport error". API server errors show their message, not their JSON.
+//! The causes include the errors that `etcd-client` wraps. Without them, every unreachable member would show only
+//! "transport error". An API server error is shown as its message, not as JSON.
 
 use std::error::Error;
 

@@ -116,8 +116,8 @@ fn removed_field_message(field: &str) -> String {
     )
 }
 
-/// Returns a reference to a member's pod, for an event about that member. Without the reference, the recorder would
-/// merge the events of different members, because they differ only in their note.
+/// Returns a reference to a member's pod, to attach to an event about that member. kube's event recorder merges events
+/// that differ only in their message. The reference keeps the events of different members apart.
 fn pod_reference(identity: &ClusterIdentity, member: &str) -> ObjectReference {
     ObjectReference {
         api_version: Some("v1".to_owned()),

@@ -1,8 +1,9 @@
 //! Leader election with a `coordination.k8s.io/v1` Lease, following the rules of client-go.
 //!
-//! Invariants: the leader stops acting [`RENEW_TIMEOUT`] after it sent its last successful renewal, and a candidate
-//! takes over only [`LEASE_DURATION`] after it last saw the Lease change. Each uses only its own clock, so two
-//! operators never act at once despite clock skew. With a slow API server all timings are longer: see [`LeaseTimings`].
+//! Invariants: two operators never act at once. The leader stops acting [`RENEW_TIMEOUT`] after it sent its last
+//! successful renewal. A candidate waits longer: it takes over [`LEASE_DURATION`] after it last saw the Lease change.
+//! Each operator measures these times on its own clock, so clock skew does not matter. With a slow API server all
+//! timings are longer: see [`LeaseTimings`].
 
 use std::{
     sync::{
@@ -240,8 +241,9 @@ impl LeaderElector {
         conflict_to_none(self.replace_lease(&object, timings.request).await)
     }
 
-    /// Renews the Lease, retrying until the deadline `held.until`. When switching to a shorter Lease duration, moves
-    /// the deadline earlier first, because the API server may apply the request even if the response is lost.
+    /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, the
+    /// deadline is shortened before the request is sent. Waiting for the response would be unsafe, because the API
+    /// server may apply the request even if the response is lost.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the process was suspended".to_owned();
         let within = held.timings.renew_within;
@@ -278,7 +280,8 @@ impl LeaderElector {
     }
 
     /// Rereads the Lease after a renewal failed with a conflict, and fails if this operator is no longer the holder. A
-    /// conflict can also come from a manual edit, or from an earlier renewal that timed out but was applied.
+    /// conflict alone does not prove that the Lease is lost. It can also come from a manual edit, or from an earlier
+    /// renewal that timed out but was applied.
     async fn refresh_after_conflict(
         &self,
         held: &mut HeldLease,

@@ -17,7 +17,8 @@ use crate::{
     validate::{CurrentMemberConfig, Desired},
 };
 
-/// Returns a corrected `CurrentMemberConfig` (DNS domain, peer TLS, etcd release) if the members do not match `known`.
+/// Compares `known`, the assumed DNS domain, peer TLS mode and etcd release of the members, with what was observed.
+/// Returns the corrected values if they differ, or `None` if the assumptions hold.
 pub(crate) fn detect_setup_change(
     known: &CurrentMemberConfig,
     desired: &Desired,

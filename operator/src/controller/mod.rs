@@ -1,9 +1,10 @@
 //! The controller: runs watches, leader election and reconciles (observe, validate, plan, execute, report). The planner
 //! makes all decisions.
 //!
-//! Invariants: a change in Kubernetes triggers a reconcile immediately, and so does a reconcile that changed something;
-//! no step waits for a fixed tick. An operator that loses its Lease drops its reconciles and caches immediately, and
-//! starts from scratch when it leads again.
+//! Invariants:
+//! - No step waits for a periodic timer. A change in Kubernetes triggers a reconcile immediately. A reconcile that
+//!   changed something is immediately followed by another.
+//! - An operator that loses its Lease drops its reconciles and caches at once. It starts afresh if it leads again.
 
 mod backups;
 mod certificates;
@@ -152,8 +153,8 @@ struct ReconcileContext {
 }
 
 /// The maximum number of clusters reconciled at the same time. The limit bounds connections and memory at startup, when
-/// all clusters need a reconcile. An unreachable member delays a reconcile by 2 s, so the limit is high enough that a
-/// few dozen such clusters do not block the rest.
+/// all clusters need a reconcile. It must not be too low: a cluster with an unreachable member occupies a slot for 2 s,
+/// and a few dozen such clusters must not block the rest.
 const MAX_CONCURRENT_RECONCILES: u16 = 64;
 
 /// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the

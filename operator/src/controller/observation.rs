@@ -1,7 +1,8 @@
 //! Observes a cluster, producing the snapshot from which the planner decides what to do.
 //!
-//! What the members report overrides what the status records. This module also makes two writes that are too urgent to
-//! wait for a plan: it updates PVC owner references, and makes the StatefulSet controller create missing pods.
+//! If the members' answers differ from the EtcdCluster's status, the answers are used. This module also makes two
+//! writes that are too urgent to wait for a plan. It updates the PVCs' owner references, and it prompts the StatefulSet
+//! controller to create missing pods.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -23,8 +24,8 @@ use crate::{
     resources::{backup::archiver_pod::pod_hash, stateful_set::RENDERING_VERSION},
 };
 
-/// Returns whether the API server rejected the write, and records the rejection in `observed` for the status. The
-/// reconcile continues despite a rejection, which may come from a new admission policy or a webhook that is down.
+/// Returns `true` if the API server rejected the write, and records the rejection in `observed` for the status. A
+/// rejection does not end the reconcile. Possible causes are a new admission policy or a webhook that is down.
 fn record_write_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
     let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
     let is_refused = rejection.is_some();
@@ -40,8 +41,8 @@ pub(super) struct Observation {
 }
 
 impl ReconcileRound<'_> {
-    /// Observes Kubernetes and then every member. Returns `Break` if the result is unfit for planning and the round
-    /// must restart.
+    /// Observes the cluster's Kubernetes objects and then every member. Returns `Break` if the observation relied on
+    /// stale pods or on wrong assumptions about the members. The caller must then start the round again.
     pub(super) async fn observe_cluster(
         &mut self,
         mut objects: ClusterObjects,
@@ -63,8 +64,8 @@ impl ReconcileRound<'_> {
         })
     }
 
-    /// Copies into `observed` the last written status, the certificates and the result of the corruption check. Returns
-    /// `true` if it also replaced the cached pods with pods that the previous round read from the API server.
+    /// Copies into `observed` the last written status, the certificates and the result of the corruption check. If the
+    /// previous round read the pods from the API server, also replaces the cached pods with those and returns `true`.
     fn add_state_from_earlier_rounds(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         observed.certificates = self.certificates.state.clone();
@@ -92,8 +93,9 @@ impl ReconcileRound<'_> {
         observed
     }
 
-    /// Returns `None` if `observed` relied on a stale pod cache or on wrong assumptions about the members (such as
-    /// their DNS domain), and saves the corrected input for the next round. Otherwise returns `observed`.
+    /// Returns `observed` if it is fit for planning. It is unfit if it relied on a stale pod cache, or on wrong
+    /// assumptions about the members, such as their DNS domain. In that case, saves the corrected pods or assumptions
+    /// for the next round and returns `None`.
     async fn discard_outdated_observation(
         &mut self,
         observed: Observed,
@@ -117,8 +119,8 @@ impl ReconcileRound<'_> {
         Some(observed)
     }
 
-    /// Updates the PVCs' owner references to match the retention policy. Runs before any slow step, because the user
-    /// may set `Retain` and immediately delete the cluster. For that reason, `Retain` also applies while paused.
+    /// Updates the PVCs' owner references to match the retention policy. The user may set `Retain` and delete the
+    /// cluster right away. So this runs before any slow step, and applies `Retain` even while the cluster is paused.
     async fn apply_retention_policy(
         &self,
         objects: &mut ClusterObjects,
@@ -139,8 +141,8 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Completes `objects` with state that is not cached, read from the API server. Returns `true` if some member pods
-    /// are missing and nothing prevents their creation.
+    /// Reads from the API server the state that the caches do not hold, and adds it to `objects`. Returns `true` if
+    /// some member pods are missing and nothing prevents their creation.
     async fn observe_kubernetes(
         &self,
         objects: &mut ClusterObjects,

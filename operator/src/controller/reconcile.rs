@@ -74,7 +74,7 @@ async fn run_rounds(
 }
 
 /// Recomputes the desired state and runs one observe-plan-execute round. If the certificates have not been reconciled
-/// yet, does only that, and asks for another round immediately.
+/// yet, reconciles them instead of running the round, and asks to be called again immediately.
 async fn prepare_and_run_round(
     followed: &LastValidSpec<'_>,
     context: &ReconcileContext,

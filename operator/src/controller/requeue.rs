@@ -21,8 +21,8 @@ use crate::{
 /// Delay after the same action ran twice in a row without an observable effect.
 const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 
-/// Time allowed for a leader election, during which clients only wait. An election takes one to two election timeouts
-/// of 1 s, plus another after a split vote (Raft paper, 9.3).
+/// How long to allow for a leader election before reporting a quorum loss. Clients wait during an election, but do not
+/// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
 fn election_timeout(desired: &Desired) -> Duration {
@@ -90,8 +90,9 @@ impl ReconcileRound<'_> {
         NextRoundTiming::In(settled.unwrap_or_default().max(pause))
     }
 
-    /// Whether to delay reporting a quorum loss because a leader election may be in progress. Applies for at least
-    /// [`ELECTION_GRACE_PERIOD`], and always to the first observation, as the operator may have been suspended.
+    /// Whether to delay reporting a quorum loss because a leader election may be in progress. The delay lasts at least
+    /// [`ELECTION_GRACE_PERIOD`]. It always covers the first observation without quorum, however long that took,
+    /// because the operator itself may have been suspended during the observation.
     pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;

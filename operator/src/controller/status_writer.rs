@@ -1,7 +1,7 @@
-//! Writes the status that [`report`] computes, and publishes the events for its transitions.
+//! Writes the status that [`report`] computes, and publishes Kubernetes events for the changes in that status.
 //!
-//! Invariants: an older status never overwrites a newer one. Updates that cannot wait for a reconcile are written by
-//! [`stopped_members`].
+//! Invariants: an older status never overwrites a newer one. A separate task, [`stopped_members`], also writes the
+//! status, so that stopped members are reported without waiting for a reconcile.
 //!
 //! [`stopped_members`]: super::stopped_members
 
@@ -13,8 +13,8 @@ use super::{
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
 impl ReconcileRound<'_> {
-    /// If the cached status was stale, for example after an operator restart, replaces it with the status from the API
-    /// server and returns `true`. Also lists the pods again, because the pod cache is then probably stale too.
+    /// Replaces the cached status with the API server's if they differ, as they may after an operator restart. If so,
+    /// also rereads the pods from the API server, because their cache is probably stale too, and returns `true`.
     pub(super) async fn reload_status_if_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.recent_live_status(self.cluster);

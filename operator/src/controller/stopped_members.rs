@@ -1,9 +1,10 @@
-//! Reports stopped members and quorum loss in the status from a separate task, because a reconcile may be blocked.
+//! Reports stopped members and quorum loss in the status. Runs as a separate task, because a reconcile may be blocked.
 //!
 //! Only the state of the pods is used; running members are not queried.
 //!
-//! Invariants: an older status never overwrites a newer one. Each write requires the observed `resourceVersion`, and a
-//! running reconcile continues from the status written here (`ReconcileRound::report_status`).
+//! Invariants: an older status never overwrites a newer one. Each write has the observed `resourceVersion` as a
+//! precondition. A reconcile that is running at the time adopts the status written here
+//! (`ReconcileRound::report_status`).
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -29,14 +30,15 @@ use crate::{
 
 /// Delay before the status is compared with the pods, so that a running reconcile can report the change first.
 const POD_CHECK_DELAY: Duration = Duration::from_millis(100);
-/// How long a majority of members must be down before the status reports quorum loss. A crashed container restarts
-/// sooner than this, and clients merely wait during such a short gap.
+/// How long a majority of members must be down before the status reports quorum loss. A shorter gap is not worth
+/// reporting: a crashed container restarts within this time, and clients wait for it instead of failing.
 const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Updates the status of each cluster whose pods change, concurrently, so that one blocked request delays no others.
+/// Marks stopped members in a cluster's status whenever its pods change. `touched` yields these clusters. They are
+/// handled concurrently, so that a blocked request for one cluster does not delay the others.
 pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
     mut touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
@@ -120,8 +122,8 @@ fn should_members_run(
     cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 
-/// Updates the cluster's status to show which members have stopped, and returns `true` if it wrote the status. Reads
-/// the pods from the API server, falling back to `cached` on an error or after the timeout `limit`.
+/// Marks stopped members in the cluster's status, and returns `true` if it wrote the status. Reads the pods from the
+/// API server. If that read fails or takes longer than `limit`, uses the `cached` pods instead.
 async fn write_stopped_members_status(
     context: &ReconcileContext,
     seen: &EtcdCluster,

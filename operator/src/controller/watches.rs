@@ -308,9 +308,9 @@ fn trim_pod_spec(pod: &mut Pod) {
     pod.spec = Some(PodSpec { node_name: spec.node_name, containers, ..PodSpec::default() });
 }
 
-/// Backoff for restarting a failed watch, capped at the default reconcile interval.
+/// Backoff for restarting a failed watch. The delay never exceeds the default reconcile interval.
 ///
-/// `kube`'s default grows to 30 s, which would leave statuses stale for that long after the API server comes back.
+/// `kube`'s default delay grows to 30 s, so cluster statuses could stay outdated that long after an API server outage.
 #[derive(Default)]
 struct WatchBackoff(DefaultBackoff);
 
@@ -344,8 +344,9 @@ fn to_changed_object(metadata: ObjectMeta) -> ChangedObjectMetadata {
     PartialObjectMeta { types: None, metadata, _phantom: std::marker::PhantomData }
 }
 
-/// Logs a watch's errors and hides them from the controller, since each watch has its own backoff. The controller would
-/// pause all watches after every error, and an API server restart would then stall it for minutes.
+/// Logs a watch's errors and removes them from the stream. Each watch already retries with its own backoff. If kube's
+/// controller saw the errors, it would pause all watches after every error. An API server restart would then stall the
+/// controller for minutes.
 fn drop_watch_errors<K: Send + 'static>(
     stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
 ) -> impl Stream<Item = Result<K, watcher::Error>> + Send + 'static {

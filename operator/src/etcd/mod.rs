@@ -151,9 +151,10 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether the member has ever started, judged by whether it has published client URLs. The name is no evidence,
-    /// because initial members have a name before they start. A nameless voter also counts as started: it must have run
-    /// to be promoted from learner, even though etcd lost the request that publishes its name and URLs.
+    /// Whether the member has ever started. This is true in two cases:
+    /// - It has published client URLs. A name alone proves nothing, because initial members have one before they start.
+    /// - It is a voter without a name. It must have run to be promoted from learner, but etcd lost the request that
+    ///   publishes its name and URLs.
     #[must_use]
     pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())

@@ -212,10 +212,11 @@ impl Executor<'_> {
         deleted.await.map(|it| it.is_ok())
     }
 
-    /// Whether the member list is current: it came from etcd, or the cached ConfigMap matches the API server's.
+    /// Whether the member list in `basis` is up to date. A list from etcd always is. A list from the cached ConfigMap
+    /// is up to date only if the API server has the same version of that ConfigMap.
     ///
     /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
-    /// empty cluster. It may also list removed members, which would then get pods again.
+    /// empty cluster. A stale ConfigMap may also list removed members, which would then get pods again.
     async fn is_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
         if basis.is_from_etcd {
             return Ok(true);
@@ -314,8 +315,9 @@ impl Executor<'_> {
         sizes.fold(&self.desired.storage_size, quantity::max_quantity)
     }
 
-    /// Creates missing PVCs for current members, before the StatefulSet controller creates ones that are too small or
-    /// lack the owner reference. Other ordinals are skipped: their PVCs would look like those of removed members.
+    /// Creates the missing PVCs of current members. If the StatefulSet controller created them, they could be too small
+    /// or lack the owner reference. Creates no PVC for an ordinal that has no member, because that PVC would be
+    /// mistaken for the leftover of a removed member.
     async fn create_missing_pvcs(
         &self,
         plan: &Plan,
@@ -338,8 +340,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Creates a PVC unless it exists, and returns `true` if it was created. If `class` is `Some`, it overrides the
-    /// spec's StorageClass, so that the PVC matches the existing ones.
+    /// Creates a PVC unless it exists, and returns `true` if it was created. Pass `class` to use the StorageClass of
+    /// the existing PVCs instead of the one in the spec. `Some(&None)` leaves the StorageClass unset.
     pub(super) async fn create_pvc(
         &self,
         name: String,
@@ -365,11 +367,12 @@ impl Executor<'_> {
     /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
     /// because the user may delete the cluster right after changing the policy.
     ///
-    /// An owner reference is removed immediately, but added only once the PVC is bound. An earlier write would conflict
-    /// with the volume controller, which retries only at its next resync, up to 15 s later (seen on Kubernetes 1.34).
+    /// An owner reference is removed immediately, but added only once the PVC is bound. Adding it sooner would conflict
+    /// with the write by which Kubernetes' volume controller binds the PVC. That controller retries only at its next
+    /// resync, up to 15 s later (seen on Kubernetes 1.34).
     ///
     /// # Errors
-    /// [`WriteFailed`]. If one PVC update is rejected, the others are still written first.
+    /// [`WriteFailed`]. If the update of one PVC is rejected, the other PVCs are updated before the error is returned.
     pub async fn reconcile_pvc_ownership(
         &self,
         live: &LiveObjects,
@@ -425,8 +428,9 @@ impl Executor<'_> {
         refused.map_or(Ok(()), Err)
     }
 
-    /// Annotates the PVCs of new members before `status` shows those members. A user who sees them may delete the
-    /// cluster at once, and only annotated PVCs can be adopted. The next reconcile retries and reports a failure.
+    /// Annotates the PVCs of new members, so that a later cluster can adopt them. Call this before writing `status`,
+    /// because a user who sees the new members there may delete the cluster at once. An error is only logged: the next
+    /// reconcile tries again, and reports the error if it recurs.
     pub(crate) async fn annotate_new_pvcs(&self, live: &LiveObjects, status: &EtcdClusterStatus) {
         let claims = live.claims.iter().filter(|(_, claim)| {
             let member = status.members.iter().find(|it| it.volume == claim.metadata.uid);
@@ -504,8 +508,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Applies `rendered` with server-side apply. Skips the write if the same one was just made and the cache lags.
-    /// Does not recreate `live` if it has been deleted meanwhile, because the EtcdCluster may have been deleted too.
+    /// Applies `rendered` with server-side apply. Skips the write if it was just made and is not in the cache yet. If
+    /// the cached object `live` has since been deleted, does not recreate it, as the EtcdCluster may be gone too.
     async fn server_side_apply<K: NamespacedResource>(
         &self,
         live: Option<&K>,

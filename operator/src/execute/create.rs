@@ -1,7 +1,7 @@
 //! Creates objects that may already exist.
 //!
-//! Invariants: an existing object is left unchanged. Only `AlreadyExists` means that it exists: Kubernetes also returns
-//! 409 when concurrent creates conflict on a ResourceQuota, and then nothing was created.
+//! Invariants: an existing object is left unchanged. It is recognized by the error reason `AlreadyExists`, not by the
+//! code 409. Kubernetes also returns 409, and creates nothing, when concurrent creates conflict on a ResourceQuota.
 
 use k8s_openapi::api::core::v1::{Pod, ResourceRequirements};
 use kube::{Api, api::PostParams};
@@ -13,8 +13,8 @@ use crate::{
     resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
 };
 
-/// Creates an object unless it exists, and returns `true` if it was created. The cache can lack an existing object, for
-/// example one that a StatefulSet has just created, or that an operator created just before it crashed.
+/// Creates an object unless it exists, and returns `true` if it was created. An object that is not in the cache may
+/// still exist: a StatefulSet may have just created it, or the operator may have done so just before a crash.
 ///
 /// # Errors
 /// Any API error other than `AlreadyExists`.
@@ -41,7 +41,8 @@ pub(crate) async fn create_from_json<K: NamespacedResource>(
 }
 
 /// Creates a backup, restore or log archiver pod unless it exists. If the API server rejects the pod, retries without
-/// the operator's default CPU and memory requests. The user's own requests, given in `members`, are kept.
+/// the CPU and memory requests that the operator added as defaults. `members` holds the resources that the user set for
+/// the etcd members. Requests that come from there are kept.
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,

@@ -1,9 +1,9 @@
 //! Removes fields and list items that were added manually to the pod template or to a Service's ports.
 //!
-//! Server-side apply removes only what it applied earlier and cannot declare a field absent (Kubernetes documentation,
-//! "Server-Side Apply"), so these are removed with a merge patch. Fields added by the API server or by admission
-//! webhooks are kept; a dry-run create identifies them. Metadata is ignored, because `kubectl rollout restart` and
-//! other tools write annotations there.
+//! The removal uses a merge patch, because server-side apply can remove only fields that it applied earlier (Kubernetes
+//! documentation, "Server-Side Apply"). Fields that the API server or an admission webhook adds are kept. A dry-run
+//! create shows which fields those are. Metadata is ignored, because `kubectl rollout restart` and other tools write
+//! annotations there.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::{
@@ -45,8 +45,8 @@ fn pod_spec_or_ports(object: &Value) -> Value {
 }
 
 impl Executor<'_> {
-    /// Removes the fields and list items that someone added to `live` by hand. Returns `true` if no write is needed,
-    /// for example because nothing was added, or because a webhook restores the additions after every removal.
+    /// Removes the fields and list items that someone added to `live` by hand. Returns `true` if no write is needed.
+    /// For example, nothing was added, or the additions come from a webhook that would only add them again.
     pub(super) async fn remove_manual_additions<K: NamespacedResource>(
         &self,
         live: &K,
@@ -91,8 +91,8 @@ impl Executor<'_> {
         Ok(is_from_webhook)
     }
 
-    /// Overwrites a Service's ports, or a pod template's containers, with a merge patch. This undoes a manual edit of a
-    /// port number. Server-side apply would keep the edited port too, and fail because two ports share a name.
+    /// Undoes a manual edit of a port number, by overwriting a Service's ports or a pod template's containers with a
+    /// merge patch. Server-side apply cannot do this: it would keep both ports, and fail because they share a name.
     pub(super) async fn replace_ports<K: NamespacedResource>(
         &self,
         live: &K,
@@ -107,8 +107,8 @@ impl Executor<'_> {
         self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
-    /// Records which manually added `nodeSelector` keys will disappear when `desired` replaces the whole map. Does
-    /// nothing if the pod template has changed too, because the extra keys may then come from an earlier spec.
+    /// Records the manually added `nodeSelector` keys that applying `desired` will remove, as it replaces the whole
+    /// map. Records nothing if the template hash differs too: the extra keys may then come from an earlier spec.
     pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
@@ -188,8 +188,8 @@ fn without_extra_fields(has: &Value, usual: &Value) -> Value {
     }
 }
 
-/// Appends to `gone` the paths that are in `has` but not in `kept`, such as `tolerations` or
-/// `containers.etcd.env.DEBUG`.
+/// Compares two JSON values, and appends to `gone` the path of each field or list item that is in `has` but not in
+/// `kept`. Each path starts with the prefix `place`. Examples: `tolerations`, `containers.etcd.env.DEBUG`.
 fn collect_removed_paths(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
     let name = |item: &Value| {
         let keys = ["name", "mountPath", "ip", "containerPort", "topologyKey"];

@@ -179,9 +179,9 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Whether this reconcile is working from the latest version of the EtcdCluster's spec. Checked once per reconcile.
-    /// This prevents acting on an outdated spec from a stale cache (a "time travel" bug, in the terms of the Sieve
-    /// paper).
+    /// Whether the spec that this reconcile uses is still the latest. The answer is computed once per reconcile. The
+    /// check keeps the operator from acting on an outdated spec from a stale cache. The Sieve paper, on testing
+    /// Kubernetes controllers, calls that a "time travel" bug.
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.

@@ -101,8 +101,9 @@ impl WriteFailed {
         })
     }
 
-    /// Returns a description of the request and the API server's error message. Returns `None` for transient failures:
-    /// no response, a conflict, or overload (429, 503, 504). An unavailable webhook does not count as transient.
+    /// Returns a description of the failed request and the API server's error message. Returns `None` if the failure is
+    /// transient, which means no response, a conflict, or overload (429, 503, 504). An error from an unavailable
+    /// webhook does not count as transient, and is returned.
     pub(crate) fn non_transient_error(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {

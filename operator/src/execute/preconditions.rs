@@ -68,8 +68,8 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs. Repeats a
-    /// slow check once, because the operator may have been suspended, which would make the results outdated.
+    /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs. If the
+    /// check was slow, runs it once more: the operator may have been suspended, so the first result may be outdated.
     async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
         let ask = async || {
             let pvcs = self.check_remaining_pvcs(leaving, observed);
@@ -143,9 +143,10 @@ impl Executor<'_> {
 
     /// Confirms with the API server that a member's data is really lost, and that its pod and PVC were not replaced.
     ///
-    /// If a termination message showed the loss, any change to the pod fails the check, as the member may be running
-    /// again. If the volume is unreachable, the PV and the nodes are checked too, because the scheduler reports a lost
-    /// node in the same way as a zone that temporarily has no node.
+    /// The other checks depend on the evidence for the loss:
+    /// - A termination message: the pod must be entirely unchanged, because the member may be running again.
+    /// - An unreachable volume: the PV and the nodes must show that the volume is gone. The scheduler's message is not
+    ///   enough, because it is the same for a lost node and for a zone that temporarily has no node.
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
@@ -181,8 +182,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Checks that every responding voter other than `leaving` still sees a leader. Skips the check if the last
-    /// observation, made at `since`, is newer than `MAX_OBSERVATION_AGE`.
+    /// Checks that every responding voter other than `leaving` still sees a leader. `since` is when the members were
+    /// last observed. If less than `MAX_OBSERVATION_AGE` has passed since then, succeeds without asking them again.
     async fn check_voters_see_leader(
         &self,
         since: Instant,
@@ -241,8 +242,9 @@ impl Executor<'_> {
         live.ok().flatten().is_some_and(|live| has_uid_and_is_not_terminating(&live, &seen.uid))
     }
 
-    /// Asks the API server whether the member's PVC is still missing, terminating or unbound. A PVC that the user has
-    /// recreated, for example from a snapshot, counts as usable and gets the operator's labels, which the cache needs.
+    /// Asks the API server whether the member's PVC is still missing, terminating or unbound. If the user has recreated
+    /// the PVC, for example from a snapshot, returns `false`. Also adds the operator's labels to such a PVC, because
+    /// the cache holds only labelled objects.
     async fn lacks_usable_pvc(
         &self,
         ordinal: u32,

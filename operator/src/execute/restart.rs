@@ -1,8 +1,8 @@
 //! Restarts member pods by eviction or deletion, and prompts the kubelet and the StatefulSet controller to resync.
 //!
-//! Invariants: a rolling update evicts ready pods, so that the API server takes a concurrent node drain into account
-//! even if the cache lags. It deletes them only if the PodDisruptionBudget can never allow an eviction. A pod that has
-//! changed since it was observed is left alone.
+//! Invariants: a rolling update evicts ready pods instead of deleting them. The API server then enforces the
+//! PodDisruptionBudget, even during a node drain that the cache does not show yet. As an exception, pods are deleted if
+//! the budget can never allow an eviction. A pod that has changed since it was observed is left alone.
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -26,7 +26,7 @@ const MULTIPLE_PDBS_MESSAGE: &str = "more than one PodDisruptionBudget";
 
 impl Executor<'_> {
     /// Evicts or deletes a member's pod so that the StatefulSet recreates it. Defers the restart if the pod has changed
-    /// since it was observed, because the member may be running by now.
+    /// since it was observed, because a member that was down may have recovered and need no restart.
     pub(super) async fn restart_pod(
         &self,
         ordinal: u32,
@@ -47,9 +47,9 @@ impl Executor<'_> {
         self.delete_if_unchanged::<Pod>(name, seen, "the pod").await
     }
 
-    /// Before a member's pod is deleted, checks with a dry run that Kubernetes would accept the replacement pod. Skips
-    /// the check if another pod already has the new template. Ignores quota errors, because deleting the old pod frees
-    /// quota.
+    /// Checks with a dry run that Kubernetes would accept the pod that replaces member `ordinal`'s current pod. Skips
+    /// the check if a pod with the new template already exists, which shows that the template is accepted. Ignores
+    /// quota errors, because deleting the old pod frees quota.
     pub(super) async fn dry_run_new_pod(
         &self,
         ordinal: u32,
@@ -73,8 +73,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Evicts a member's pod. Returns `None` if eviction is unavailable: the RBAC role is from an earlier release, or a
-    /// second PodDisruptionBudget selects the pod.
+    /// Evicts a member's pod. Returns `None` if the Eviction API cannot be used. That happens if the operator's RBAC
+    /// role is from an earlier release and forbids evictions, or if two PodDisruptionBudgets select the pod.
     async fn evict(
         &self,
         ordinal: u32,
@@ -150,8 +150,8 @@ impl Executor<'_> {
     }
 }
 
-/// Whether the PodDisruptionBudget for this many voters can ever allow an eviction. With one or two voters it cannot,
-/// so a requested restart deletes the pod instead.
+/// Whether the PodDisruptionBudget for this many voters can ever allow an eviction. With one or two voters, quorum
+/// needs every voter, so no eviction is allowed. The operator then restarts a pod by deleting it.
 fn pdb_allows_eviction(voters: u32) -> bool {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);
     quorum_size(voters) < voters

@@ -88,8 +88,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Deletes a seed pod, which initializes a new member's data directory. The member may safely start while the seed
-    /// pod terminates: that pod serves no clients, and the member waits until the database file is unlocked.
+    /// Deletes a seed pod, the pod that initializes a new member's data directory. The member may start before the seed
+    /// pod is gone: the seed pod serves no clients, and the member waits until the database file is unlocked.
     async fn delete_seed_pod(
         &self,
         ordinal: u32,

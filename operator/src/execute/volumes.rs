@@ -26,8 +26,9 @@ impl Executor<'_> {
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the volume claim").await
     }
 
-    /// Preserves a member's data: sets the PV's reclaim policy to `Retain`, then annotates the PVC as kept. The order
-    /// matters, as an annotated PVC may be deleted. A namespace-scoped operator cannot patch PVs and only annotates.
+    /// Preserves a member's data. First sets the PV's reclaim policy to `Retain`, then annotates the PVC as retained.
+    /// The annotation comes last because it allows the PVC to be deleted. A namespace-scoped operator cannot patch PVs,
+    /// so it skips the first step.
     pub(super) async fn retain_volume(
         &self,
         ordinal: u32,

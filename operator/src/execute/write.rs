@@ -64,8 +64,8 @@ pub(super) async fn delete_with_grace_period<K: NamespacedResource>(
     }
 }
 
-/// Applies `status` to the object `name`, or returns `None` if the object is gone. The API server ignores the UID here,
-/// so `metadata` must have a `resourceVersion` to avoid writing to a new object with the same name.
+/// Applies `status` to the object `name`. Returns `None` if the object is gone. Put a `resourceVersion` in `metadata`:
+/// the API server ignores the UID in a status write, and could otherwise update a new object with the same name.
 pub(crate) async fn write_status<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,
@@ -134,8 +134,8 @@ impl Executor<'_> {
         self.handle_write_response("patch", name, &seen, patched.map(Some), what)
     }
 
-    /// Converts the API server's response to a conditional write: a 404 or 409 defers the step. Also remembers
-    /// `version` as outdated if the object has changed or is gone, so that a stale cache cannot repeat the write.
+    /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step. If the
+    /// object has changed or is gone, records `version` as outdated, so that a stale cache causes no second write.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
     fn handle_write_response<K: NamespacedResource>(
         &self,

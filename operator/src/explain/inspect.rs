@@ -146,8 +146,8 @@ async fn load_stores(client: &Client, namespace: &str) -> Result<ObjectCaches, E
     })
 }
 
-/// Lists the namespace's EtcdUsers. If the list fails, for example because the CRD or a permission is missing, returns
-/// an empty store that never becomes ready, just as the running operator would have.
+/// Lists the namespace's EtcdUsers. If that fails, for example because the CRD or a permission is missing, returns an
+/// empty store that never becomes ready. The running operator's cache would be in the same state.
 async fn load_users(client: &Client, namespace: &str) -> Store<EtcdUser> {
     let api: Api<EtcdUser> = Api::namespaced(client.clone(), namespace);
     let users = api.list(&ListParams::default()).await;

@@ -1,7 +1,7 @@
 //! Blocks writes once the leader election Lease has expired.
 //!
-//! The check runs on every write, because a process that resumes after SIGSTOP or a machine suspend may act before its
-//! timers fire. It uses only this process's monotonic clock.
+//! The expiry is checked on every write, against this process's monotonic clock. A timer would not be enough: a process
+//! that resumes after SIGSTOP or a machine suspend may write before its timers fire.
 
 use http::{Method, Request};
 use kube::{Client, client::Body};

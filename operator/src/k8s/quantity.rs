@@ -77,7 +77,8 @@ pub fn normalize_spelling(text: &str) -> String {
     }
 }
 
-/// Rounds a quantity in thousandths (suffix `m`) up to whole units. Kubernetes converts sizes such as `1.2Gi` to `m`.
+/// Rounds a quantity with the suffix `m` (thousandths) up to whole units, and returns other quantities unchanged.
+/// Kubernetes stores a size with this suffix if it is not a whole number of bytes, such as `1.2Gi`.
 #[must_use]
 pub fn round_up_to_units(quantity: Quantity) -> Quantity {
     match to_thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {

@@ -18,9 +18,9 @@ use tower::{BoxError, Layer, Service};
 
 /// Timeout for API reads, status writes and events. Even a busy API server responds within this time.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Timeout for writes that pass through admission webhooks. It outlasts an unresponsive webhook, for which the API
-/// server waits 10 s by default and 30 s at most. Webhooks run in sequence (Kubernetes documentation, "Dynamic
-/// Admission Control", timeouts).
+/// Timeout for writes that pass through admission webhooks. The API server waits for a webhook 10 s by default and 30 s
+/// at most (Kubernetes documentation, "Dynamic Admission Control", timeouts). The waits add up when webhooks run in
+/// sequence. So this timeout covers one unresponsive webhook at the maximum, or three at the default.
 pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The API server did not respond within [`REQUEST_TIMEOUT`].

@@ -2,11 +2,12 @@
 
 const SIGPIPE_EXIT_CODE: i32 = 128 + 13;
 
-/// Makes the process exit quietly where `println!` or `eprintln!` would panic on a closed pipe. Call it first in
-/// `main`.
+/// Makes the process exit quietly, instead of panicking, when `println!` or `eprintln!` writes to a closed pipe. Call
+/// this first in `main`.
 ///
-/// Rust ignores SIGPIPE, and restoring its default action would also end the process when a peer closes a socket. The
-/// closed pipe is recognized by the panic's message, because the standard library reports it in no other way.
+/// Installs a panic hook that looks for the panic's message, because the standard library reports a closed pipe in no
+/// other way. Rust ignores SIGPIPE by default. Re-enabling that signal would be simpler, but would also kill the
+/// process when a peer closes a socket.
 pub fn exit_on_broken_pipe() {
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

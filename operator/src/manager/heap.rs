@@ -1,7 +1,7 @@
 //! Periodically returns free heap memory to the operating system.
 //!
-//! Reconciling a thousand clusters at once, such as at startup, briefly needs extra memory. Once freed, it lies between
-//! live allocations, where glibc keeps it until `malloc_trim` is called.
+//! Reconciling a thousand clusters at once, such as at startup, briefly needs extra memory. glibc does not return that
+//! memory by itself, because the freed blocks lie between live allocations. Calling `malloc_trim` makes it do so.
 
 use std::time::Duration;
 

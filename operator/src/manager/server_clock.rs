@@ -1,7 +1,7 @@
 //! A wall clock that follows the API server's time, taken from the `Date` header of its responses.
 //!
-//! Timestamps in objects come from the API server and the nodes, so ages must be measured with their clock. An operator
-//! whose clock is minutes ahead would otherwise treat new members as overdue.
+//! The operator computes ages from timestamps that the API server and the nodes set, so it must use their time. With a
+//! local clock that is minutes ahead, a new member would look minutes old and be treated as overdue.
 
 use std::sync::{
     Arc,

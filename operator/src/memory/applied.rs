@@ -1,9 +1,9 @@
-//! Tracks recent writes, so that they are not repeated while the caches lag, and skips drift checks whose inputs are
-//! unchanged.
+//! Avoids repeated work. Remembers recent writes, so that they are not sent again while the caches lag. Also skips
+//! comparing the live objects with the spec if nothing has changed since the last comparison.
 //!
-//! Invariants: a write is suppressed only if its content and the cached `resourceVersion` are both unchanged, and only
-//! for [`RECENT_WRITE_TTL`]. External changes are therefore reverted immediately, and deleted objects are recreated
-//! soon.
+//! Invariants: a repeated write is skipped only if its content and the object's cached `resourceVersion` are unchanged.
+//! So an edit by someone else is still reverted immediately. A write is remembered only for [`RECENT_WRITE_TTL`], so an
+//! object that was deleted right after the write is soon recreated.
 
 use std::{
     collections::BTreeMap,
@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
-/// How long the operator remembers its own write. This covers most of the time by which the caches lag behind an
-/// overloaded API server; normally they lag by milliseconds.
+/// How long the operator remembers one of its own writes while the caches do not show it. The caches normally lag by
+/// milliseconds. This duration also covers most of the longer lags when the API server is overloaded.
 const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -27,8 +27,8 @@ pub(super) struct RecentWrites {
     objects: BTreeMap<String, AppliedObject>,
     /// For each object (`KIND NAME`), a `resourceVersion` that is known to be stale, and when that became known.
     superseded: BTreeMap<String, (String, Instant)>,
-    /// Hash of the inputs of the last drift check that found the live objects in sync with the spec. The next check is
-    /// skipped if the hash is the same, because building and comparing objects is most of an idle reconcile's cost.
+    /// Hash of the inputs from the last time that the live objects were found to match the spec. While the hash stays
+    /// the same, the comparison is skipped. Building and comparing objects is most of an idle reconcile's cost.
     unchanged: Option<u64>,
     /// Hashes of the pod specs and port lists that a mutating webhook is known to extend. The key is `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
@@ -60,8 +60,8 @@ fn free_map_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 impl ReconcileMemory {
-    /// Whether a mutating webhook is known to add the unexpected fields in `part`, so that removing them is pointless.
-    /// `part` is the pod spec or the port list of `object`, which has the form `KIND NAME`.
+    /// Whether a mutating webhook is known to add the unexpected fields in `part`. If so, it would undo their removal.
+    /// `object` names a Kubernetes object as `KIND NAME`, and `part` is that object's pod spec or port list.
     #[must_use]
     pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
         self.with_cluster_memory(cluster, |state| {

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::{api::EtcdCluster, tls::Certificates};
 
-/// Interval between checks that the Secrets mounted by applications still exist. The operator has no permission to
-/// watch Secrets.
+/// Interval between checks that the Secrets which applications mount still exist. The operator has to poll, because it
+/// has no permission to watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reads of the certificate Secrets. A new certificate from the user is noticed within this time.
 const STABLE_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
@@ -53,8 +53,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches the result of reconciling the certificates. The entry expires sooner if work remains (`settled` is false)
-    /// or if `validity`, the certificates' remaining lifetime, is zero: expired certificates block all clients.
+    /// Caches the result of reconciling the certificates. `validity` is their remaining lifetime. The entry expires
+    /// early if work remains (`settled` is false), or if the certificates have expired, which blocks all clients.
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,

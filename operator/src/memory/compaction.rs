@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 
-/// A compaction is assumed to be finished once no database has shrunk for this long. The period is longer than the
-/// interval between reconciles of an idle cluster.
+/// A compaction is assumed to be finished once no member's database has shrunk for this long. Sizes are sampled once
+/// per reconcile, so this period is longer than the interval between reconciles of an idle cluster.
 const DB_SIZE_STABLE_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Default)]

@@ -49,8 +49,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Caches the result of comparing the members' data. A result that shows no corruption (`NotAsked` or `Nobody`)
-    /// clears the cache instead, so that the next alarm is checked again.
+    /// Caches the result of comparing the members' data. If no comparison was made (`NotAsked`) or no member is corrupt
+    /// (`Nobody`), clears the cache instead, so that the next CORRUPT alarm leads to a new comparison.
     pub fn cache_corruption_verdict(&self, cluster: &EtcdCluster, corruption: &CorruptionVerdict) {
         self.with_cluster_memory(cluster, |state| match corruption {
             CorruptionVerdict::NotAsked | CorruptionVerdict::Nobody => state.corruption = None,

@@ -1,7 +1,7 @@
-//! Limits how many clusters restart their members at once for a new operator release.
+//! Limits how many clusters restart their members at once after an upgrade of the operator.
 //!
-//! Invariants: while one cluster's rollout is stuck, no other rollout starts, because the new pod template may be what
-//! keeps the members from starting. A rollout caused by a user's edit never waits.
+//! Invariants: while one cluster's rollout is stuck, no other cluster starts one, because the new release's pod
+//! template may be broken. As an exception, a rollout caused by a user's edit never waits.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ pub(super) struct RolloutSlot {
 }
 
 impl ReconcileMemory {
-    /// Asks for permission to restart the cluster's `outdated` pods, as only a few clusters may restart at once.
-    /// Returns `None` if granted, or the reason to wait. Always granted if a user's edit caused the rollout (`edited`).
+    /// Asks whether the cluster may restart its `outdated` pods now. Only a few clusters may restart at once. Returns
+    /// the reason to wait, or `None` to proceed. A rollout caused by a user's edit (`edited`) never waits.
     #[must_use]
     pub fn request_rollout_slot(
         &self,

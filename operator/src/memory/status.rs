@@ -1,7 +1,8 @@
 //! Remembers versions of an EtcdCluster's status that are newer than the one in the cache.
 //!
-//! Invariants: a reconcile starts from the last written status until the cache shows a new `resourceVersion`. A
-//! response from the API server is trusted for [`CLUSTER_RESPONSE_TTL`], because even a healthy watch can lag that much.
+//! Invariants: after a status write, reconciles use the written status until the cache shows a new `resourceVersion`.
+//! An EtcdCluster that the API server returned counts as current for [`CLUSTER_RESPONSE_TTL`]. This is no worse than
+//! using the cache, because even a healthy watch can lag that much.
 
 use std::time::Duration;
 
@@ -96,7 +97,8 @@ impl ReconcileMemory {
         self.with_cluster_memory(cluster, |state| state.status.response = Some(response));
     }
 
-    /// Returns the cluster's status from the last API server response, unless that is older than `CLUSTER_RESPONSE_TTL`.
+    /// Returns the status of the EtcdCluster as the API server last returned it. Returns `None` if there has been no
+    /// such response within `CLUSTER_RESPONSE_TTL`.
     #[must_use]
     pub fn recent_live_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.read_recent_cluster_response(cluster, |response| response.status.clone())

@@ -10,8 +10,8 @@ use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
 const SYNCED_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Interval between checks of etcd's users if the cluster has no EtcdUsers. The check takes one etcd call, and finds
-/// users left over from before the operator restarted.
+/// Interval between checks of etcd's users if the cluster has no EtcdUsers. The check is still needed, because etcd may
+/// have users left over from before the operator restarted. It takes only one etcd call.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const USER_SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -21,8 +21,8 @@ use crate::{
     cluster::identity::ClusterIdentity, error::permanent_rejection, k8s::object::NamespacedResource,
 };
 
-/// Returns the API server's rejection of the pod or PVC that the StatefulSet would create for `ordinal`. `None` if both
-/// are admitted, or if the dry run is not allowed.
+/// Creates the pod and PVC of member `ordinal` as a dry run, and returns the API server's rejection, if any. Skips the
+/// PVC if `has_claim` is true. Returns `None` if the objects are admitted, or if the operator may not do the dry run.
 pub async fn admission_rejection(
     kube: &Client,
     identity: &ClusterIdentity,
@@ -51,8 +51,8 @@ fn build_claim(
     Some(claim)
 }
 
-/// Builds a member's pod for a dry-run create, as the StatefulSet controller would. A pod of that name may already
-/// exist: the API server runs all admission checks before it reports a name conflict.
+/// Builds a member's pod as the StatefulSet controller would, for a dry-run create. The dry run works even if the pod
+/// already exists, because the API server runs all admission checks before it reports a name conflict.
 fn build_pod(identity: &ClusterIdentity, set: &StatefulSet, ordinal: u32) -> Option<Pod> {
     let template = set.spec.as_ref()?.template.clone();
     let mut spec = template.spec?;

@@ -94,8 +94,8 @@ impl ObjectCaches {
         filled.boxed().shared()
     }
 
-    /// Returns the cluster's cached objects. Objects left by a deleted cluster with the same name are included, so that
-    /// the operator can update them or wait for their deletion. That cluster's pods and etcd configuration are not.
+    /// Returns the cluster's cached objects. Includes objects left by a deleted cluster of the same name, except its
+    /// pods and etcd configuration. The operator must update such leftovers or wait for their deletion.
     #[must_use]
     pub fn cluster_objects(
         &self,
@@ -209,8 +209,9 @@ impl ObjectCaches {
         }
     }
 
-    /// Returns the name of the volume claim template. The first available source wins: `set`, if the cluster owns it;
-    /// the cluster's PVCs; the PVCs to be adopted from the deleted cluster whose UID is `adopt_uid`.
+    /// Returns the name of the volume claim template. Takes it from `set` if the cluster owns that StatefulSet.
+    /// Otherwise derives it from the cluster's PVCs. If there are none, derives it from the PVCs that are being adopted
+    /// from a deleted cluster, whose UID is `adopt_uid`.
     fn claim_template_name(
         &self,
         identity: &ClusterIdentity,
@@ -264,8 +265,8 @@ impl ObjectCaches {
     }
 }
 
-/// Reads the StatefulSet and ConfigMap from the API server if the cluster is bootstrapped but `live` has neither.
-/// Returns `live` with those objects added.
+/// Returns `live`, completed from the API server if needed. A bootstrapped cluster should have a StatefulSet and a
+/// ConfigMap. If the cached objects in `live` include neither, both are read from the API server.
 pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,

@@ -19,7 +19,8 @@ use crate::{
     tls::TlsClient,
 };
 
-/// Maximum number of pooled connections. Each uses 60 KiB, mostly HTTP/2 buffers. Evicting one costs a new handshake.
+/// Maximum number of pooled connections. Each connection uses 60 KiB of memory, mostly for HTTP/2 buffers. A connection
+/// that is dropped from a full pool needs a new handshake on its next use.
 const MAX_POOLED_CONNECTIONS: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -157,8 +158,8 @@ impl ConnectionPool {
         Ok(client)
     }
 
-    /// Dials a pod and returns the client and whether it uses TLS. May try both TLS and plaintext, because a restarted
-    /// container can load the configuration of an older or newer pod template.
+    /// Dials a pod, and returns the client and whether it uses TLS. May try both TLS and plaintext, because the pod
+    /// spec can be misleading: a restarted container may load the configuration of an older or newer pod template.
     async fn dial_pod(
         &self,
         dial: &dyn Dial,

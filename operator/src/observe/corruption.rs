@@ -1,11 +1,11 @@
 //! Identifies corrupt members by comparing data hashes after etcd raises a CORRUPT alarm.
 //!
-//! The alarm may name no member, or a healthy follower of a corrupt leader (`CompactHashCheck` and `PeriodicCheck` in
-//! etcd's `corrupt.go`).
+//! The alarm itself does not identify them. It may name no member, or name a healthy follower when the leader is
+//! corrupt (`CompactHashCheck` and `PeriodicCheck` in etcd's `corrupt.go`).
 //!
-//! Invariants: a member is declared corrupt only if a majority agrees on a different hash, at the same compact revision
-//! and with no concurrent writes. A two-member cluster never has such a majority. Hashing reads all keys and blocks
-//! clients, so it runs only during an alarm, one member at a time.
+//! Invariants: a member is declared corrupt only if its hash differs from one that a majority agrees on. This is never
+//! possible with two members. Hashes are compared only at the same compact revision and with no concurrent writes.
+//! Hashing reads all keys and blocks clients, so it runs only during an alarm, one member at a time.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +24,8 @@ struct KeyspaceHash {
     hash: u32,
 }
 
-/// Returns which members are corrupt. Compares hashes only if there is an alarm and the cached result no longer
-/// applies.
+/// Returns which members are corrupt. The members' data hashes are compared only during a CORRUPT alarm. The cached
+/// result of an earlier comparison is reused, unless it names a member that is no longer a voter.
 pub(super) async fn check_corruption(
     observed: &Observed,
     dial: &dyn Dial,
@@ -66,8 +66,8 @@ pub(super) async fn check_corruption(
     find_corrupt_members(&voters, &still)
 }
 
-/// Hashes a member's keys. Returns `None` on failure or if a write happened meanwhile, which is possible if the alarm
-/// was just disarmed.
+/// Hashes a member's keys. Returns `None` if a call fails, or if etcd accepted a write during the hashing. The CORRUPT
+/// alarm normally blocks writes, but it may just have been disarmed.
 async fn read_keyspace_hash(member: &MemberClient) -> Option<KeyspaceHash> {
     let revision = member.linearizable_revision().await.ok()?;
     // Revision 0 means the current one. If asked for exactly the compact revision, etcd would use the previous

@@ -87,8 +87,8 @@ pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
 }
 
 impl ExternalMembers {
-    /// Collects the client URLs of members that this operator does not run, from the spec and status of `cluster`. The
-    /// result has no URLs if `spec.size` is 0 and the operator's own members have all left the etcd cluster.
+    /// Collects the client URLs of members that this operator does not run, from the spec and status of `cluster`.
+    /// Collects none once the operator has left the etcd cluster: `spec.size` is 0 and its own members are all gone.
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
@@ -124,8 +124,9 @@ impl ExternalMembers {
     }
 }
 
-/// Whether an outdated CRD seems to have dropped `status.guest`, the flag that says that this cluster joined an
-/// external one. Such a CRD also drops `endpoints`, so this is true if most voters are external and lack `endpoints`.
+/// Guesses whether an outdated CRD has dropped `status.guest`, the flag that says that this cluster joined an external
+/// one. Such a CRD also drops each member's `endpoints`. So this returns `true` if a majority of the voters in the
+/// status are external members without `endpoints`.
 pub(super) fn is_join_flag_pruned_by_old_crd(
     identity: &ClusterIdentity,
     observed: &Observed,
@@ -135,8 +136,8 @@ pub(super) fn is_join_flag_pruned_by_old_crd(
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum_size(voters)
 }
 
-/// Fetches the etcd status from each of `urls`. `members` is the number of members expected. A member may have several
-/// URLs, so once all members have responded, the remaining URLs get only a short timeout.
+/// Fetches the etcd status from each of `urls`. A member may have several URLs, so not every URL needs to respond. Once
+/// `members` different members have responded, the remaining URLs get only a short timeout.
 pub(super) async fn fetch_external_statuses(
     urls: &BTreeSet<String>,
     members: usize,
@@ -286,8 +287,10 @@ async fn fetch_metrics_at(
 
 /// Returns the IDs of members that the leader has no connection to, or `None` if the leader's metrics are unreadable.
 ///
-/// Only two kinds of member are checked. Learners: etcd would promote a disconnected learner and count it towards
-/// quorum. Unresponsive external voters: etcd rejects new members while a voter is disconnected.
+/// Only two kinds of member are checked:
+/// - Learners, because etcd would promote a disconnected learner and count it towards quorum.
+/// - Unresponsive voters that this operator does not run, because etcd rejects new members while a voter is
+///   disconnected.
 pub(super) async fn unreachable_from_leader(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -7,8 +7,8 @@ use crate::{cluster::identity::ClusterIdentity, etcd::MemberStatusResponse};
 
 const FREE_PORTS_HINT: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
 
-/// Discards the status reports of an unrelated etcd cluster that answers at a pod's address, if the member list came
-/// from that cluster. Returns `true` if any were discarded; the caller must then read the member list again.
+/// Checks whether the observed member list came from an unrelated etcd cluster that answers at a pod's address. If so,
+/// discards that cluster's status reports. Returns `true` if any were discarded: the caller must then reread the list.
 pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut Observed) -> bool {
     let Membership::Known { cluster_id, members } = &observed.membership else { return false };
     let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
@@ -20,8 +20,9 @@ pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut
     discard_reports_where(observed, |_, report| report.cluster_id == foreign)
 }
 
-/// Discards status reports that must come from an unrelated etcd on the same node: the cluster ID differs, and the
-/// pod's own etcd has exited. This check needs no member list, so it works even if the unrelated etcd has no leader.
+/// Discards a pod's status report if the pod's etcd has exited and the report has a foreign cluster ID. Such a report
+/// must come from an unrelated etcd on the same node. This check needs no member list, so it works even if the
+/// unrelated etcd has no leader.
 pub(super) fn discard_reports_of_exited_pods(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.
@@ -55,8 +56,8 @@ fn discard_reports_where(
     has_discarded
 }
 
-/// Returns a message for the user if the pod's etcd exited because its port is in use. If another etcd on the node uses
-/// TLS, the operator cannot query it, and this port conflict is the only evidence of it.
+/// Returns a message for the user if the pod's etcd exited because its port is in use. The port conflict may be the
+/// only sign of an unrelated etcd on the node, because the operator cannot query that etcd if it uses TLS.
 pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     let is_in_use = exit.message.contains("bind: address already in use");

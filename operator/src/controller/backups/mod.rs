@@ -1,8 +1,8 @@
-//! The EtcdBackup controller. Reconciles a backup whenever it or one of its pods changes, and carries out the step from
-//! [`next_backup_step`](crate::backup::next_backup_step).
+//! The EtcdBackup controller. Reconciles a backup whenever it or one of its pods changes, and carries out the step that
+//! [`next_backup_step`](crate::backup::next_backup_step) chooses.
 //!
-//! Invariants: a pod is created before the status counts it; after a crash in between, the operator finds the pod by
-//! name. Each cluster has one backup running at a time.
+//! Invariants: each cluster runs one backup at a time. A backup pod is created first, and then recorded as an attempt
+//! in the status. If the operator crashes between these two steps, it finds the pod again by name.
 
 mod arguments;
 mod priority;
@@ -207,15 +207,16 @@ impl BackupContext {
         backups.get_opt(&backup.name_any()).await.map_err(wrap_kube_error("read the backup"))
     }
 
-    /// Whether the cached backup has the API server's current `resourceVersion`. In a stale cache, a completed backup
-    /// can look like one that lost its pod.
+    /// Whether the cached `backup` has the same `resourceVersion` as the one on the API server. This matters because a
+    /// stale cache can show a completed backup as still running, and its deleted pod would then seem to be lost.
     async fn is_cache_current(&self, backup: &EtcdBackup) -> Result<bool, BackupError> {
         let live = self.read_live_backup(backup).await?;
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Whether this is a failed pre-upgrade backup of an etcd cluster that a restore has since replaced. Reads the
-    /// EtcdBackup from the API server, because the cache omits the cluster ID of finished backups.
+    /// Whether `seen` is a failed pre-upgrade backup that is obsolete because the cluster has since been restored.
+    /// Detects the restore by the backup's cluster ID, which is read from the API server: the cache omits it for
+    /// finished backups.
     async fn is_obsolete_after_restore(
         &self,
         seen: &ObservedBackup<'_>,
@@ -231,8 +232,8 @@ impl BackupContext {
         }))
     }
 
-    /// Returns the cluster's current etcd cluster ID, normally from the cached `cluster`. If `backup` is unfinished and
-    /// records a different ID, asks the API server instead, because the cache may not show a recent restore.
+    /// Returns the current etcd cluster ID, normally from the cached `cluster`. If `backup` is unfinished and records
+    /// another ID, reads the ID from the API server: a restore changes the ID, and the cache may not show that yet.
     async fn current_etcd_cluster_id(
         &self,
         backup: &EtcdBackup,
@@ -290,8 +291,8 @@ impl BackupContext {
         slots.retain(|key, (name, _)| *key != of || *name != own);
     }
 
-    /// Whether the API server has a pod for `attempt`. The cache may not show a new pod yet, and treating such a pod as
-    /// lost would start one attempt after another.
+    /// Whether the API server has the backup pod for attempt number `attempt`. The cache may not show a new pod yet.
+    /// Without this check, the operator would consider that pod lost and start one attempt after another.
     async fn pod_exists_in_api(
         &self,
         backup: &EtcdBackup,
@@ -384,8 +385,8 @@ impl BackupContext {
         Ok(())
     }
 
-    /// Returns backup pod arguments that prevent it from deleting the backup that a drill (restore test) is using.
-    /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill.
+    /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
+    /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill yet.
     async fn drill_backup_protection_args(
         &self,
         cluster: &EtcdCluster,
@@ -401,8 +402,9 @@ impl BackupContext {
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
 
-    /// Annotates the EtcdBackup with the time at which it was requested, so that this time survives if the object is
-    /// copied. Does nothing if the patch is forbidden, as it is by the ClusterRole of earlier operator releases.
+    /// Records in an annotation when the EtcdBackup was requested. Unlike the creation timestamp, the annotation
+    /// survives if the object is copied. A 403 is ignored, because the ClusterRole of earlier releases forbids this
+    /// patch.
     async fn annotate_request_time(
         &self,
         backup: Arc<EtcdBackup>,
@@ -427,8 +429,8 @@ impl BackupContext {
         }
     }
 
-    /// Writes the status with a `resourceVersion` precondition, and returns `false` on a conflict. This keeps an
-    /// operator with a stale copy from overwriting a final phase.
+    /// Writes the backup's status, and returns `false` if the EtcdBackup has changed since it was read. This
+    /// `resourceVersion` check keeps an operator with a stale cache from overwriting the status of a finished backup.
     async fn write_backup_status(
         &self,
         backup: &EtcdBackup,
@@ -457,8 +459,8 @@ impl BackupContext {
         }
     }
 
-    /// Cleans up after a finished backup. Must run before the status shows the backup as finished, so that the cleanup
-    /// is repeated if the operator crashes.
+    /// Cleans up after a finished backup. Call this before marking the backup as finished in its status. If the
+    /// operator crashes during the cleanup, the backup then still looks unfinished, and the cleanup runs again.
     async fn finalize_backup(
         &self,
         backup: Arc<EtcdBackup>,

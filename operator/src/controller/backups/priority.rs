@@ -9,7 +9,8 @@ use std::{
 
 use tokio::time::Instant;
 
-/// An on-demand backup that is waiting to start blocks scheduled backups for this long after each retry (every 2 s).
+/// How long scheduled backups are held back after an on-demand backup tries to start. A waiting on-demand backup tries
+/// again every 2 s, so it keeps its priority until it starts.
 const ON_DEMAND_PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
@@ -19,8 +20,8 @@ pub(in crate::controller) struct WaitingOnDemandBackups(
 );
 
 impl WaitingOnDemandBackups {
-    /// Gives on-demand backups priority. For an on-demand backup, records `name` as waiting and returns `Ok`. For a
-    /// scheduled backup, returns `Err` with the name of the cluster's waiting on-demand backup, if there is one.
+    /// Checks whether the backup `name` may start. An on-demand backup always may, and is recorded as waiting. A
+    /// scheduled backup may not while an on-demand backup of the cluster is waiting. `Err` holds that backup's name.
     pub(super) fn check_backup_may_start(
         &self,
         cluster: &[String; 2],

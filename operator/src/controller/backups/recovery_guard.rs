@@ -1,7 +1,8 @@
-//! Fails a backup pod that is still pending after a quorum recovery, so that it is replaced.
+//! Marks a backup pod as failed if a quorum recovery happened while it was pending, so that the pod is replaced.
 //!
-//! The pod's arguments contain the recovery count. If it started late, it would store new data under the old count, and
-//! a restore of the latest state would prefer an older backup with a higher revision.
+//! Each backup records how many quorum recoveries the cluster has had. The pod gets this count as an argument, so a pod
+//! created before a recovery would store newer data under the old count. A recovery can lower the revision. A restore
+//! of the latest state could then wrongly choose an older backup that has the same count and a higher revision.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -1,7 +1,7 @@
-//! Requests the server certificate from cert-manager, and reports why it is not ready yet.
+//! Requests the server certificate from cert-manager. While the certificate is not ready, reports the reason.
 //!
-//! Invariants: cert-manager renews the certificate. The operator validates its Secret like a user-provided one and
-//! never writes it.
+//! Invariants: only cert-manager renews the certificate and writes its Secret. The operator validates that Secret in
+//! the same way as one that the user provides.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;

@@ -38,8 +38,8 @@ use crate::{
 use cert_manager::IssuanceResult;
 use missing_secrets::is_client_secret_missing;
 
-/// Fallback TLS settings while TLS is being disabled and the spec no longer has any. Members need certificates until
-/// all have stopped using TLS, so these settings are used to recreate the members' Secret if it is deleted.
+/// TLS settings to use after the user has removed TLS from the spec. Members need certificates until all of them have
+/// stopped using TLS. If their Secret is deleted before then, it is recreated with these settings.
 static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
     mode: TlsMode::Preferred,
     client_certificates: false,
@@ -278,8 +278,8 @@ impl CertificateReconciler<'_> {
         Ok((certificates, settled))
     }
 
-    /// Keeps using the certificates `in_use` while TLS is being disabled. Also returns whether all running members
-    /// trust these certificates. Members started before the Secret was recreated trust them only after a restart.
+    /// Keeps using the certificates `in_use` while TLS is being disabled. The `bool` says whether all running members
+    /// trust them. If the Secret was recreated, members that started earlier do not trust them until they restart.
     async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
@@ -359,8 +359,8 @@ impl CertificateReconciler<'_> {
         self.accepted.iter().all(|name| *name == current)
     }
 
-    /// Returns the names of the CA bundle ConfigMaps that running members use but that cannot verify the certificates
-    /// `in_use`: either the ConfigMap is missing, or it has none of their CAs.
+    /// Returns the names of the unusable CA bundle ConfigMaps, among those that running members use. A ConfigMap is
+    /// unusable if it is missing, or if it lacks the CAs that are needed to verify the certificates `in_use`.
     async fn unusable_trust_bundles(
         &self,
         in_use: &ActiveCertificates,

@@ -48,7 +48,8 @@ impl UserCondition {
 
 impl ReconcileRound<'_> {
     /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` if members must not restart
-    /// yet: etcd auth may still be on, and restarting them without required client certificates would lock clients out.
+    /// yet. That is the case if client certificates are being turned off but etcd auth may still be on. A member that
+    /// restarted then could not identify its clients, and would lock them out.
     pub(super) async fn reconcile_users(
         &self,
         observed: &Observed,

@@ -176,9 +176,9 @@ fn remove_labels_and_affinity(template: &mut PodTemplate) {
     }
 }
 
-/// Removes settings through which the drill (restore test) pod could receive the real cluster's traffic: host
-/// networking, and sidecars and lifecycle hooks, which may register the pod with an external service. Also removes
-/// readiness gates, which may wait for such a registration. Keeps plain init containers, which etcd may need.
+/// Keeps the real cluster's traffic away from the pod of a drill (restore test). Removes host networking. Removes
+/// sidecars and lifecycle hooks, because they may register the pod with an external service. Removes readiness gates,
+/// because they may wait for that registration. Keeps ordinary init containers, because etcd may need them.
 fn isolate_drill_pod(template: &mut PodTemplate) {
     let spec = &mut template.spec;
     spec.remove("hostNetwork");

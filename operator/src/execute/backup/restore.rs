@@ -1,8 +1,8 @@
 //! Restores a backup onto the first member's volume, by managing the restore pod and its PVC.
 //!
-//! Invariants: a stale cache never causes a volume to be overwritten, although it may show a running cluster as new.
-//! Before any pod may use the PVC, the operator reads the cluster ID from the API server, and patches the PVC with the
-//! observed `resourceVersion` as a precondition.
+//! Invariants: a volume is never overwritten because a stale cache shows a running cluster as new. Two checks ensure
+//! this before the restore pod is created. First, the cluster ID on the API server must match the observed one. Second,
+//! an existing PVC is patched with its observed `resourceVersion` as a precondition.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{

@@ -33,8 +33,8 @@ pub(crate) enum TaskResult {
     Compared(Option<DrillStatus>),
     /// The time and message of a failure to create a backup or the log archiver.
     Failed(Timestamp, String),
-    /// The API server rejected a request: holds the request's description and the server's message. Unlike `Failed`,
-    /// this is not shown in the `BackedUp` condition, which only clusters with backups have.
+    /// The API server rejected a request. Holds a description of the request and the server's message. This is reported
+    /// for any cluster, whereas `Failed` is shown in `BackedUp`, a condition that only clusters with backups have.
     Rejected(String, String),
 }
 
@@ -144,8 +144,8 @@ impl Executor<'_> {
         Ok(None)
     }
 
-    /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Skips a recent repeat, which
-    /// would otherwise loop while the cache lags or a webhook rejects pod updates.
+    /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Does nothing if this was tried
+    /// recently. Otherwise the patch would be sent in a loop while the cache lags or a webhook rejects it.
     async fn trigger_pod_config_refresh(&self, pod: &str, uid: &str) -> kube::Result<()> {
         let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
         if self.memory.is_already_applied(self.cluster, &object, &change, None) {

@@ -101,8 +101,9 @@ impl Executor<'_> {
     }
 }
 
-/// Compacts the member's history to the backup's compact revision (`compacted`), then hashes the keys at `revision`.
-/// Extra history would change the hash. Hashing before compacting would leave a wrong hash in etcd's cache.
+/// Compacts the member's history up to `compacted`, the backup's compact revision, then hashes the keys at `revision`.
+/// The hash covers all uncompacted history, so it matches the backup's hash only after the compaction. Do not hash
+/// before compacting: etcd would cache that wrong hash.
 async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,

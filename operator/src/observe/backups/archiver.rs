@@ -14,7 +14,8 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
-/// A log archiver that becomes ready stays ready at least this long. Used to tell whether an archiver was ever ready.
+/// The minimum time for which a log archiver stays ready once it has become ready. So if the pod's readiness last
+/// changed at least this long after the container started, the operator concludes that the container has been ready.
 const MIN_ARCHIVER_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -84,8 +85,8 @@ pub struct ContinuousBackupView {
     pub known: ContinuousStatus,
     /// When the continuous backup stopped storing etcd's writes. Replacing the archiver pod does not reset this time.
     pub stalled_since: Option<Timestamp>,
-    /// Whether the `BackedUp` condition already says that the continuous backup is `FallingBehind`. The condition
-    /// survives a restart of the operator, whereas `stalled_since` is only kept in memory.
+    /// Whether the `BackedUp` condition already has the reason `FallingBehind`. A restarted operator needs this to keep
+    /// reporting the stall, because `stalled_since` is kept only in memory and is lost in the restart.
     pub was_behind: bool,
 }
 

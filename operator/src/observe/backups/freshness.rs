@@ -1,7 +1,8 @@
-//! Decides whether the backup taken before an in-place restore is recent enough for the members to be stopped.
+//! An in-place restore first backs up the current data, and then stops the members. This module decides whether that
+//! backup is recent enough for the members to be stopped.
 //!
-//! Invariants: a backup's age counts from the creation of its EtcdBackup, because the snapshot may lack writes made
-//! during the upload. A backup does not age while the cluster accepts no writes.
+//! Invariants: a backup's age is measured from the creation of its EtcdBackup, because the snapshot may lack writes
+//! made during the upload. Time in which the cluster accepts no writes does not count towards the age.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -30,8 +31,8 @@ impl BackupTimes {
     }
 }
 
-/// Whether the newest backup in `backups` is recent enough for an in-place restore: it may lack only the writes of the
-/// last minute. `backups` is sorted from oldest to newest.
+/// Whether the newest of `backups` is recent enough that an in-place restore may replace the current data. The backup
+/// must contain all writes except those of the last minute. `backups` is sorted from oldest to newest.
 pub(in crate::observe) fn is_backup_fresh(
     backups: &[BackupTimes],
     observed: &Observed,

@@ -1,7 +1,7 @@
 //! Tracks the latest backup of each cluster from EtcdBackup watch events.
 //!
-//! Invariants: the order of events does not matter. A complete backup still counts after its EtcdBackup is deleted,
-//! because the data stays in the store. A backup whose EtcdBackup is deleted before completion never completes.
+//! Invariants: the order of events does not matter. Deleting the EtcdBackup of a completed backup changes nothing,
+//! because the data stays in the store. If an EtcdBackup is deleted earlier, its backup never counts as completed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -89,11 +89,11 @@ impl LatestBackupTracker {
         })
     }
 
-    /// Returns when the log archiver requested a full backup: `reported`, capped at the time when the operator first
-    /// saw the request.
+    /// Returns when the log archiver requested a full backup. This is the time `reported`, or the time when the
+    /// operator first saw the request if that is earlier.
     ///
-    /// `reported` comes from the node's clock. If that clock is ahead, the backup looks older than the request that it
-    /// answers, and the operator would take the backup again once it has been pruned.
+    /// `reported` comes from the node's clock, which may be ahead. A backup taken for the request would then look older
+    /// than the request. The request would seem unanswered, and be served again once that backup is pruned.
     pub(super) fn clamp_backup_request_time(
         &self,
         identity: &ClusterIdentity,
@@ -111,8 +111,8 @@ impl LatestBackupTracker {
         Some(corrected)
     }
 
-    /// Returns since when the continuous backup has stored no writes, or `None` if it works or is disabled. Remembers
-    /// that time, so that replacing the log archiver `pod` does not reset it.
+    /// Returns the time at which the continuous backup stopped storing writes, or `None` if it works or is disabled.
+    /// The time is remembered across calls, so that it is not reset when the log archiver `pod` is replaced.
     pub(in crate::observe) fn track_archiver_stall(
         &self,
         identity: &ClusterIdentity,

@@ -1,6 +1,6 @@
-//! The observed state of a cluster's backups, including the backup that an upgrade is waiting for.
+//! The observed state of a cluster's backups, including the backup that must complete before an etcd upgrade starts.
 //!
-//! Invariants: each upgrade gets its own backup, and a spec edit during the upgrade does not trigger another.
+//! Invariants: each upgrade gets exactly one such backup, even if the spec is edited during the upgrade.
 
 pub(super) mod agents;
 pub(super) mod archiver;
@@ -104,8 +104,9 @@ fn backup_blocking_upgrade(
     awaited_backup_for_version(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
-/// Returns the name of the pre-upgrade backup that the change to etcd version `to` is waiting for, or `None` if that
-/// backup is complete. A backup from an earlier change to `to` is not reused, because it lacks later writes.
+/// Returns the name of the backup that must complete before the cluster moves to etcd version `to`. Returns `None` once
+/// that backup has completed. A backup made for an earlier move to the same version is not reused, because it lacks the
+/// writes made since.
 fn awaited_backup_for_version(
     identity: &ClusterIdentity,
     to: EtcdVersion,

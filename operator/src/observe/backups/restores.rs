@@ -1,8 +1,8 @@
 //! Finds the backup to restore, either into a new cluster (`spec.bootstrap.restore`) or in place (the `restore`
-//! annotation). This module only reads.
+//! annotation). This module writes nothing.
 //!
-//! Invariants: the annotation takes effect only once and only on the intended cluster, because it contains the etcd
-//! cluster ID and a restore changes that ID.
+//! Invariants: the annotation names an etcd cluster ID, so it applies only to the intended cluster. A restore changes
+//! the cluster's ID, so the annotation takes effect only once.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client, ResourceExt, api::ListParams};
@@ -50,11 +50,13 @@ const BACKUP_BEFORE_REQUEST_TOLERANCE: SignedDuration = SignedDuration::from_min
 /// Suffix of the `restore` annotation that skips the backup of the current data.
 const SKIP_BACKUP_SUFFIX: &str = "anyway";
 
-/// Prefix of the optional timestamp in the `restore` annotation. It limits the restore to the outage that began then.
+/// Prefix of the optional timestamp in the `restore` annotation. The timestamp is the start of a cluster outage. If it
+/// is given, the restore may run only during that outage.
 pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
 
-/// Returns the value of the `before-restore` annotation, which ties a pre-restore backup to one restore. The value
-/// includes the current etcd cluster ID, so that a second restore takes a new pre-restore backup.
+/// Returns the value of the `before-restore` annotation. The annotation marks the backup taken just before a restore,
+/// and says which restore that is. The value includes the current etcd cluster ID, which every restore changes. So a
+/// later restore does not match this backup, and takes its own.
 pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
@@ -81,8 +83,8 @@ pub(crate) fn first_member_data_dir(
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
-/// Returns the directory on member 0's volume with the old data that a previous in-place restore replaced. Returns
-/// `None` if that restore never finished, because the cluster then still uses the directory.
+/// Returns the directory on member 0's volume that holds the data from before the last in-place restore. Returns `None`
+/// if the directory is still in use, which is the case if that restore never finished.
 fn pre_restore_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) =
@@ -172,8 +174,8 @@ struct ParsedRestoreAnnotation<'a> {
     outage: Option<Timestamp>,
 }
 
-/// Parses `value`, the `restore` annotation. Returns `None` if the annotation is for an etcd cluster ID other than
-/// `cluster`. A restore changes the cluster ID, so a completed request also yields `None`.
+/// Parses `value`, the `restore` annotation. Returns `None` if it names an etcd cluster ID other than `cluster`. This
+/// is also the case once the requested restore has completed, because a restore changes the cluster ID.
 fn parse_restore_annotation<'a>(
     value: &'a str,
     cluster: &str,
@@ -202,8 +204,9 @@ fn parse_restore_annotation<'a>(
     }
 }
 
-/// Returns `source` with `keys` as its decryption Secret. Fails if a named backup is encrypted and `keys` is `None`;
-/// the error asks the user to fill in the spec field `field`. For a point in time, only the store knows the backup.
+/// Returns `source` with `keys` as its decryption Secret. Fails if the backup is encrypted and `keys` is `None`. The
+/// error asks the user to set `identitySecretRef` under the spec path `field`. A point-in-time restore is not checked,
+/// because the operator does not know which backup in the store it will use.
 fn with_decryption_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
@@ -256,8 +259,8 @@ impl RestoreResolver<'_> {
         self.observe_requested_restore(observed, now).await.0
     }
 
-    /// Returns the state of the requested restore, and the parsed `restore` annotation if there is one. For a request
-    /// that the status already shows as rejected, the state is `None` and no API call is made.
+    /// Returns the state of the requested restore, and the parsed `restore` annotation if there is one. If the
+    /// cluster's status already shows the request as rejected, returns `None` as the state and makes no API call.
     pub(crate) async fn observe_requested_restore(
         &self,
         observed: &Observed,
@@ -354,8 +357,8 @@ impl RestoreResolver<'_> {
         self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
-    /// Resolves the source of an in-place restore and the state of the pre-restore backup. `since` is the time of the
-    /// request.
+    /// Finds the backup that an in-place restore is to read. Also returns the state of the backup of the current data,
+    /// which must be taken first, and what is delaying it. `since` is when the restore was requested.
     async fn resolve_in_place_restore(
         &self,
         id: &str,
@@ -547,8 +550,9 @@ impl RestoreResolver<'_> {
         })
     }
 
-    /// Locates the backup of an EtcdBackup without a status, as in a copied namespace, by assuming that the store has
-    /// it under `name`. Returns `None` if the EtcdBackup is for another live cluster, which may not have taken it yet.
+    /// Locates the backup data for an EtcdBackup that has no status, for example because it was copied from another
+    /// namespace. Assumes that the backup store holds the data under `name`. Returns `None` if the EtcdBackup belongs
+    /// to another cluster that is already bootstrapped, because that cluster may not have taken the backup yet.
     async fn resolve_backup_without_status(
         &self,
         name: &str,

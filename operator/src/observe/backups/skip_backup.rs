@@ -1,13 +1,14 @@
-//! Decides whether an in-place restore may skip the pre-restore backup of the current data, as `/anyway` requests.
+//! An in-place restore first backs up the current data. The user can ask to skip that backup by adding `/anyway` to the
+//! `restore` annotation. This module decides whether the backup may be skipped.
 //!
-//! If the backup to restore is encrypted, working members are stopped only once the decryption keys are known to be
-//! correct. The operator cannot read the keys, so the pre-restore backup's pod checks them as its first step. If that
-//! pod fails at any later step, the keys are correct.
+//! If the backup to be restored is encrypted, working members must not be stopped until the decryption keys are known
+//! to be correct. The operator cannot read the keys, so the pod that backs up the current data checks them first. Once
+//! that pod is past the check, the keys are known to be correct, even if the pod fails later.
 
 use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Observed};
 
-/// Whether an in-place restore may honour the user's request to skip the backup of the current data. `is_saved` is true
-/// if that backup is complete. Otherwise `reason` says what is holding it up.
+/// Whether an in-place restore may go ahead without first backing up the current data, as the user has requested.
+/// `is_saved` is true if the backup of the current data is already complete. If it is not, `reason` says why.
 pub(in crate::observe) fn may_skip_pre_restore_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,

@@ -1,7 +1,7 @@
 //! Derives etcd's users and roles from a cluster's EtcdUser resources.
 //!
 //! Invariants: changes are computed from etcd's current state, so the operator can resume after a crash. Manually
-//! created users are left alone. The shared client certificate keeps full access when auth is enabled.
+//! created users are left alone. Enabling auth does not restrict the client certificate that all applications share.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,8 @@
 //! Derives the state of agent pods, which run backups and restores and are not etcd members.
 //!
-//! Invariants: a pod that Kubernetes terminated has failed, regardless of its containers. Otherwise only the operator's
-//! own containers count, because a service mesh sidecar may run forever or fail after the work is done.
+//! Invariants: a pod that Kubernetes terminated counts as failed, whatever its containers report. For any other pod,
+//! only the operator's own containers decide the state: a service mesh sidecar may run forever, or fail after the work
+//! is done.
 
 mod reader;
 
@@ -112,8 +113,8 @@ fn agent_termination_message(status: &PodStatus) -> String {
     text.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
-/// Explains why the pod failed. Prefers Kubernetes' reason (eviction, deadline), then the operator's containers, then
-/// other containers.
+/// Explains why the pod failed. Uses the first of these that exists: the reason in the pod's status, such as an
+/// eviction or a deadline; the error of one of the operator's containers; the error of any other container.
 fn pod_failure_message(status: &PodStatus) -> String {
     let by_kubernetes = status.reason.as_ref().map(|reason| {
         let message = status.message.clone().unwrap_or_default();
@@ -162,8 +163,9 @@ fn finish_time(status: &PodStatus) -> Option<Timestamp> {
     times.max()
 }
 
-/// Returns why a backup or restore pod is stuck, for example because it is unschedulable. A waiting container counts as
-/// stuck only if its reason is not part of normal startup and no container of the operator is running.
+/// Returns why a backup or restore pod is stuck, for example because it is unschedulable or a container cannot start. A
+/// waiting container is ignored if it waits as part of a normal startup, or if one of the operator's own containers in
+/// the pod is running.
 fn blocked_reason(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);

@@ -14,12 +14,14 @@ use crate::{
 /// How often the restore pod's etcd sidecar may restart before the operator reports its exits even while it runs.
 const MAX_SIDECAR_RESTARTS: i32 = 2;
 
-/// Log fragments that show that etcd 3.6 rejected v2 API keys, in the WAL or in a Raft snapshot respectively. The WAL
-/// fragment is a stack frame, because the error itself is cut off from the container's termination message.
+/// Log text that shows that etcd 3.6 refused data with v2 API keys. The first pattern is for keys in the WAL, the
+/// second for keys in a Raft snapshot. The first pattern matches a stack frame, because the container's termination
+/// message is too short to include the error itself.
 const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
 
-/// Returns why the restore pod's etcd sidecar failed to read an imported data directory. Returns `None` if the agent
-/// container has finished, or while the sidecar runs and is within `MAX_SIDECAR_RESTARTS`.
+/// Returns why the restore pod's etcd sidecar failed to read an imported data directory. Returns `None` if:
+/// - the sidecar may still succeed: it is running and has restarted at most `MAX_SIDECAR_RESTARTS` times, or
+/// - the pod's agent container has already finished.
 pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
