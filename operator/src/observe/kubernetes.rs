@@ -1,7 +1,8 @@
 //! Observes a cluster's Kubernetes state before members are queried: conflicting objects, volumes that no node can
 //! mount, and the reasons for missing pods.
 //!
-//! Invariants: a steady cluster needs only the caches. Nothing is written, so `operator explain` can use the same code.
+//! Invariants: for a healthy, unchanging cluster, this module reads only the caches and makes no API requests. It never
+//! writes, so the `operator explain` command can use it too.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::{
@@ -48,8 +49,8 @@ pub(crate) struct KubernetesObserver<'a> {
 }
 
 impl KubernetesObserver<'_> {
-    /// Completes `objects` with state that needs API requests, such as name conflicts and rejected pods. Returns `true`
-    /// if member pods are missing for no known reason: a dry run shows that the API server would admit them.
+    /// Adds the state that is not in the caches to `objects`, such as name conflicts and rejected pods. Returns `true`
+    /// if member pods are missing for no known reason, that is, although a dry run shows that they could be created.
     pub(crate) async fn add_uncached_state(
         &self,
         objects: &mut ClusterObjects,
@@ -103,8 +104,8 @@ impl KubernetesObserver<'_> {
         Ok(is_admitted)
     }
 
-    /// Creates one of the long-missing pods as a dry run, and returns whether the API server admits it. A rejection is
-    /// recorded in `observed`. One pod is enough, because all pods share a template.
+    /// Whether the API server would admit the pods that have been `missing` for a while. Checks by creating one of them
+    /// as a dry run, which is enough because all pods share a template. Records a rejection in `observed`.
     async fn can_create_missing_pods(
         &self,
         live: &LiveObjects,
@@ -135,8 +136,10 @@ impl KubernetesObserver<'_> {
     }
 }
 
-/// Rebuilds a lost `status.members` from the annotations on the PVCs. Also marks `approved`, the value of the user's
-/// `recover-quorum` annotation, as spent, because the user set that annotation for an earlier outage.
+/// Rebuilds `status.members` from the annotations on the PVCs, after the status was lost.
+///
+/// `approved` is the value of the user's `recover-quorum` annotation. It dates from an earlier outage, so it is marked
+/// as used and cannot start another recovery.
 fn rebuild_members_from_pvcs(
     identity: &ClusterIdentity,
     observed: &mut Observed,

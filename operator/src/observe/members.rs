@@ -138,8 +138,8 @@ async fn scrape_metrics<const N: usize>(
     asked.into_iter().flatten().collect()
 }
 
-/// The metric from which a member's applied Raft index is read. It is valid after a restart too, because the member
-/// then reapplies all committed entries.
+/// The etcd metric that gives a member's applied Raft index. The value is also correct after a restart, because a
+/// restarted member applies all committed entries again.
 const APPLIED_INDEX_METRIC: &str = "etcd_server_proposals_applied_total";
 const REVISION_METRIC: &str = "etcd_debugging_mvcc_current_revision";
 const SNAPSHOT_RECEIVE_METRIC: &str = "etcd_network_snapshot_receive_inflights_total";
@@ -205,8 +205,10 @@ async fn fetch_status(
 }
 
 /// Reads the member list with a linearizable read from the leader, or else from another voter that sees a leader.
-/// `needs_login` lists the ordinals of members that require a login; they are asked only to confirm a quorum. With
-/// authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list; later releases hide even the leader.
+///
+/// With authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list. Later releases require a login, and
+/// do not even name the leader. `needs_login` has the ordinals of such members. They are asked only whether there is a
+/// quorum.
 async fn fetch_membership(
     observed: &Observed,
     needs_login: &[u32],

@@ -102,19 +102,19 @@ pub struct Observed {
     pub config: Option<BTreeMap<String, String>>,
     /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
     pub reports: BTreeMap<u32, Result<MemberStatusResponse, String>>,
-    /// ID of a member that lost its data and bootstrapped an empty cluster (split brain; `beganAgain` in the status).
-    /// Its response is excluded from `reports`.
+    /// The ID of a member that lost its data and then bootstrapped a separate, empty cluster (a split brain). The
+    /// status marks this member with `beganAgain`. The member's status response is left out of `reports`.
     pub second_cluster: Option<u64>,
     /// Database status of each responding member, by ordinal.
     pub databases: BTreeMap<u32, DatabaseStatus>,
     /// Whether a compaction appears to be running, because a database's in-use size is shrinking.
     pub is_compacting: bool,
-    /// The applied Raft index of each running member whose client port is still closed, by ordinal. A restarted etcd
-    /// opens that port only after it has reached a quorum. Read from etcd's metrics, and only while the member list is
-    /// unknown.
+    /// The applied Raft index of each member that runs but does not serve clients yet, by ordinal. (A restarted etcd
+    /// opens its client port only after it has reached a quorum.) The operator takes these values from etcd's metrics,
+    /// and only while the member list is unknown.
     pub unserved: BTreeMap<u32, u64>,
-    /// The MVCC revision of each running member, by ordinal. Read from etcd's metrics, and only while the member list
-    /// is unknown. Killing etcd can set back a member's applied index, but not its revision.
+    /// The MVCC revision of each running member, by ordinal. Taken from etcd's metrics, and only while the member list
+    /// is unknown. Unlike the applied index, the revision does not go backwards when etcd is killed.
     pub revisions: BTreeMap<u32, u64>,
     /// The last etcd revision that the continuous backup has stored. Read only while the member list is unknown.
     pub logged_revision: Option<i64>,
@@ -449,8 +449,10 @@ impl Observed {
         self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether the status lists a voter that this operator does not run. If no such external member responds, voters in
-    /// the `remove-members` annotation are ignored: the user has given them up, but removing them needs a quorum.
+    /// Whether the status lists an external voter, that is, one that this operator does not run.
+    ///
+    /// Exception: if no external member responds, the voters named in the `remove-members` annotation do not count. The
+    /// user has given up on them, and they are still listed only because removing them needs a quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let any_answers = self.others.reports().next().is_some();

@@ -19,8 +19,8 @@ use crate::{
     },
 };
 
-/// Returns the PVCs of all current and deleted clusters with the name in `identity`. Each PVC is paired with the prefix
-/// of its name, `data-UID`. Other PVCs in the cache are not decompressed.
+/// Returns the PVCs of all current and deleted clusters with the name in `identity`, each with its name prefix
+/// (`data-UID`). PVCs are selected by name, so that unrelated cache entries need not be decompressed.
 pub(super) fn pvcs_of_same_name_clusters<'a>(
     claims: &'a Store<CompressedObject<PersistentVolumeClaim>>,
     identity: &'a ClusterIdentity,
@@ -35,8 +35,8 @@ pub(super) fn pvcs_of_same_name_clusters<'a>(
     })
 }
 
-/// Returns the name prefix (`data-UID`) of the PVCs that belong to the cluster with the UID `uid`. The UID in the
-/// prefix differs from `uid` if the PVCs were adopted from a deleted cluster.
+/// Returns the name prefix (`data-UID`) of the PVCs that belong to the cluster `uid`. The prefix cannot be derived from
+/// `uid`, because PVCs that were adopted from a deleted cluster still have that cluster's UID in their names.
 pub(super) fn claim_prefix_for_uid(
     claims: &Store<CompressedObject<PersistentVolumeClaim>>,
     identity: &ClusterIdentity,

@@ -80,8 +80,9 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     }
 }
 
-/// Sets `has_data` of each running seed (bootstrap) pod from its etcd metrics. The metrics prove that the data is on
-/// disk, up to a second before the readiness probe passes. For an unreachable pod, `has_data` still follows readiness.
+/// Reads the etcd metrics of each running seed (bootstrap) pod, and sets `has_data` if they show that the data is on
+/// disk. The metrics show this up to a second earlier than the readiness probe does. If they cannot be read, `has_data`
+/// keeps the value that was derived from the pod's readiness.
 pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedPodView>, dial: &dyn Dial) {
     let running = seeds.values_mut().filter(|seed| seed.pod.is_running_and_not_deleted());
     join_all(running.map(async |seed| {
@@ -94,8 +95,8 @@ pub(super) async fn probe_data_dirs(seeds: &mut BTreeMap<u32, SeedPodView>, dial
     .await;
 }
 
-/// Whether the scraped `metrics` show that etcd has saved its initial member list. They must also show the ID `member`,
-/// because with `hostNetwork` another etcd on the node may have answered.
+/// Whether `metrics` show that the etcd member with the ID `member` has saved its initial member list. The ID is
+/// checked because, with `hostNetwork`, the metrics may come from another etcd on the same node.
 fn has_saved_initial_membership(metrics: &str, member: u64) -> bool {
     // etcd syncs twice to create the write-ahead log, and a third time for the membership. 3.6 applies entries before
     // that.

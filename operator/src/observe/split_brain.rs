@@ -1,8 +1,9 @@
 //! Handles a split brain recorded by an earlier operator release: member 0 lost its data and bootstrapped an empty
 //! cluster.
 //!
-//! This release prevents split brain (`plan/bootstrap/seed.rs`), but may find `beganAgain` in an older status. Member 0
-//! then still reports its old IDs, so its member list must be ignored or it would be mistaken for the real list.
+//! This release prevents split brain (`plan/bootstrap/seed.rs`), but an older status may still have `beganAgain` set.
+//! The empty cluster has the same IDs as the real one. Member 0's member list would therefore be mistaken for the real
+//! list, and must be ignored.
 
 use super::{Observed, parse_member_id};
 use crate::{cluster::identity::ClusterIdentity, etcd::Member};

@@ -10,8 +10,8 @@ use crate::{
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Lower bound of the shortened status timeout for members that were last seen unhealthy. The shortened timeout is ten
-/// times the latency of the slowest healthy member. It keeps a starting learner from delaying every reconcile.
+/// The shortest timeout for a status request to a member that was last seen unhealthy. Such a member gets only ten
+/// times the latency of the slowest healthy member, so that a starting learner does not delay every reconcile.
 pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

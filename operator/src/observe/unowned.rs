@@ -125,8 +125,8 @@ pub struct DeletedCluster {
     pub claims: Vec<String>,
 }
 
-/// Finds all objects whose names conflict with the cluster's. `is_ours` takes `KIND NAME` and returns whether the
-/// operator has just written that object, so that the caches may not have it yet.
+/// Finds objects of other owners that have a name that the cluster needs. `is_ours` takes a string `KIND NAME` and
+/// returns whether the operator has just written that object, in which case the caches may not show it yet.
 pub async fn find_unowned_objects(
     kube: &Client,
     desired: &Desired,
@@ -155,8 +155,8 @@ pub async fn find_unowned_objects(
     Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
 }
 
-/// Finds pods of other owners that occupy the names of the `missing` member pods, so that the StatefulSet cannot create
-/// those. Tools that restore a namespace leave such pods behind.
+/// Finds pods that have the name of a `missing` member pod but belong to another owner. The StatefulSet cannot create
+/// the member pod while its name is taken. Tools that restore a namespace leave such pods behind.
 pub async fn find_unowned_pods(
     kube: &Client,
     identity: &ClusterIdentity,
@@ -237,8 +237,8 @@ fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> b
         && owner.name == identity.name
 }
 
-/// Returns the deleted EtcdClusters with this name that left PVCs behind, newest first. PVCs with the same name prefix
-/// count as one cluster's, even if a later cluster has adopted some of them.
+/// Returns the deleted EtcdClusters that had this name and left PVCs behind, newest first. PVCs are grouped into
+/// clusters by name prefix (`data-UID`). A group stays together even if a later cluster adopted only part of it.
 #[must_use]
 pub(super) fn find_deleted_predecessors(
     claims: &Store<CompressedObject<PersistentVolumeClaim>>,

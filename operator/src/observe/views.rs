@@ -111,8 +111,9 @@ pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
     })
 }
 
-/// Returns when the running etcd container became unready, or `None` if only the node controller or a sidecar made the
-/// pod unready. Clock skew does not matter, because the compared timestamps both come from the kubelet.
+/// Returns when the running etcd container became unready. Returns `None` if etcd is ready and the pod is unready only
+/// because of the node controller or a sidecar. The time must be after the container's start. Both timestamps come from
+/// the kubelet, so clock skew does not affect that comparison.
 fn readiness_lost_at(
     status: Option<&PodStatus>,
     container: Option<&ContainerStatus>,
@@ -170,8 +171,8 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
     }
 }
 
-/// Builds the view of a PVC that another cluster left behind. Here `owned` means that the PVC has an owner reference of
-/// any kind, so Kubernetes will delete the PVC together with that owner.
+/// Summarizes, for the planner, a PVC that another cluster left behind. In the result, `owned` is true if the PVC has
+/// any owner reference, because Kubernetes will then delete the PVC together with its owner.
 pub(super) fn leftover_claim_view(
     left: &PersistentVolumeClaim,
     identity: &ClusterIdentity,
@@ -188,8 +189,9 @@ pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&Quantity>
     resources.requests.as_ref()?.get("storage")
 }
 
-/// Returns the size below which a PVC cannot shrink: the smaller of its capacity and its request. A pre-provisioned
-/// disk may exceed the request, and a failed expansion may be reverted.
+/// Returns the size below which a PVC cannot shrink: the smaller of its capacity and its request. The capacity is
+/// larger if a pre-provisioned disk exceeds the request. The request is larger after a failed expansion, which the user
+/// may revert.
 pub(crate) fn minimum_pvc_size(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     Some(quantity::min_quantity(pvc_capacity(claim)?, requested_size(claim)?))
 }

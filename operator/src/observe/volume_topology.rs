@@ -1,7 +1,7 @@
 //! Checks whether any existing node matches a PersistentVolume's node affinity.
 //!
-//! Invariants: a volume is `Gone` only if it was deleted or is tied to nodes that no longer exist. A volume tied to a
-//! zone is not, as the zone may get a new node. The result is `Unknown` if volumes or nodes cannot be read.
+//! Invariants: a volume is `Gone` only if it was deleted or is tied to nodes that no longer exist. An empty zone does
+//! not make its volumes `Gone`, as it may get a new node. The result is `Unknown` if volumes or nodes cannot be read.
 
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,

@@ -174,8 +174,8 @@ fn is_pre_restore_backup_done(observed: &Observed) -> bool {
         && view.first == PreRestoreBackup::Done
 }
 
-/// Checks that the plan gives a member only a peer URL on which its pod already listens. A pod that is not running is
-/// exempt: once recreated, it listens on both the TLS and the plaintext URL.
+/// Checks that the plan changes a member's peer URL only to one on which the member's pod already listens. A pod that
+/// is not running is exempt, because its replacement will listen on both the TLS and the plaintext URL.
 fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     let Some(Action::UpdatePeerUrl { ordinal, secure, .. }) = plan.action else { return None };
     let pod = observed.pods.get(&ordinal).filter(|pod| pod.running)?;
@@ -306,8 +306,8 @@ fn check_enough_data_copies(
     (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
 }
 
-/// Checks that the plan does not delete a pod that keeps a terminating PVC with a member's data alive. A pod that never
-/// ran may be deleted, because it can never be scheduled with a terminating PVC.
+/// Checks that the plan deletes no pod whose PVC is terminating and holds a member's data. The PVC and the data would
+/// disappear with the pod. A pod that never ran is exempt, because it cannot be scheduled with a terminating PVC.
 fn check_pod_deletions(
     desired: &Desired,
     observed: &Observed,
@@ -346,8 +346,9 @@ fn check_pod_deletion(
     has_data.then_some(AuditFinding::DataGoesWithPod(ordinal))
 }
 
-/// Checks that the membership does not change while a member runs with `force-new-cluster`. The check is skipped if
-/// that member's PVC was deleted: the member cannot restart without the flag, so it has to be replaced.
+/// Checks that the membership does not change while a member runs with `force-new-cluster`. There is one exception: the
+/// member's PVC was deleted. A restart to clear the flag would then lose the member's data, so the member has to be
+/// replaced instead.
 fn check_action_during_recovery(
     desired: &Desired,
     observed: &Observed,

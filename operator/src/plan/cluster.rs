@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Gate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
-/// The maximum number of log entries that a member may lag and still count as caught up. The limit avoids promotion
-/// requests that etcd would reject: etcd requires 90 % of the leader's index.
+/// How many log entries a member may be behind and still count as caught up. etcd rejects the promotion of a learner
+/// that has less than 90 % of the leader's index, so this limit avoids sending such requests.
 pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
@@ -60,8 +60,8 @@ impl<'a> Cluster<'a> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
-    /// Returns the ordinals of the members that have started at least once, and so must never restart without data. A
-    /// learner counts as soon as it passes its startup probe, because from then on it may be promoted at any time.
+    /// Returns the ordinals of the members that have started at least once. These members must never restart without
+    /// their data. A learner is included once it passes its startup probe, because it may then be promoted at any time.
     pub(super) fn started_ordinals(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {

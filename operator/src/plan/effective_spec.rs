@@ -84,8 +84,8 @@ fn release_before_version_change(desired: &Desired, observed: &Observed) -> Opti
     Some(EtcdRelease { version, image })
 }
 
-/// Returns the etcd versions that the status records for the managed members. `status.version` alone is not enough: it
-/// also covers external members, and is unset after volumes are adopted.
+/// Returns the etcd versions that the status records for the members that this operator runs. `status.version` cannot
+/// be the only source: it includes external members, and is unset after a deleted cluster's volumes are adopted.
 fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
     let status = &observed.status;
     let ours =
@@ -102,8 +102,8 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
     problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
-/// Whether the backup of a requested in-place restore comes from a later etcd minor version than `running`, which
-/// cannot read it. If so, the user's restore request also counts as approval to upgrade etcd.
+/// Whether a requested in-place restore needs an etcd upgrade: its backup comes from a later minor version, which the
+/// version `running` cannot read. The user's restore request then also counts as approval for the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by =
         in_place::ready_restore_source(desired, observed).and_then(|source| source.etcd_version);
@@ -132,7 +132,8 @@ fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool 
         || observed.pods.iter().any(is_broken)
 }
 
-/// Whether the pod has failed to be scheduled or to start in time. False if it lost its data: no spec edit fixes that.
+/// Whether the pod was not scheduled or did not start in time, which a spec edit might fix. False if the member lost
+/// its data, because no spec edit fixes that.
 fn is_pod_unable_to_start(pod: &PodView, now: Timestamp) -> bool {
     let problem = pod.trouble.as_deref().unwrap_or_default();
     let is_starting = ["", "ContainerCreating", "PodInitializing"].contains(&problem);

@@ -114,8 +114,8 @@ impl Gate {
         Err(QuorumError { healthy: sound, voters: self.voter_count(), needed: others })
     }
 
-    /// Whether an unhealthy voter may be restarted to repair it. A voter that sees a leader still counts towards
-    /// quorum, even if it is not ready, so it is restarted only while all other voters see a leader too.
+    /// Whether the unhealthy voter `id` may be restarted to repair it. Always true if the voter sees no leader. If it
+    /// does see one, quorum may depend on its vote, so all other voters must see a leader too.
     #[must_use]
     pub fn can_restart_unhealthy(&self, id: u64) -> bool {
         !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()
@@ -138,17 +138,19 @@ impl Gate {
     }
 }
 
-/// Whether the member reports the same leader as the rest of the cluster.
+/// Whether the member reports the same leader as the rest of the cluster. A `NOSPACE` alarm is ignored, because every
+/// member reports it.
 ///
-/// This alone does not make a voter healthy; it must also serve reads (see `serving_members`). After a partition heals,
-/// a voter may receive heartbeats while its own messages wait for a TCP retransmission (seen for 14 s on 3.5.21). A
-/// `NOSPACE` alarm is ignored, because every member reports it.
+/// A healthy voter must also serve reads (see `serving_members`), because knowing the leader is not enough. After a
+/// partition heals, a voter may receive the leader's heartbeats while its own messages still wait for a TCP
+/// retransmission (seen for 14 s on 3.5.21).
 fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }
 
-/// Returns the IDs of responsive members whose pods are not terminating and have not lost readiness. Readiness is
-/// ignored during a `CORRUPT` alarm, which fails every member's probe (`activeAlarmCheck` in etcd's `health.go`).
+/// Returns the IDs of the members that respond and whose pods are neither terminating nor have turned unready. During a
+/// `CORRUPT` alarm, readiness is ignored, because the alarm makes every member's readiness probe fail
+/// (`activeAlarmCheck` in etcd's `health.go`).
 fn serving_members(observed: &Observed) -> BTreeSet<u64> {
     let mut reports = observed.all_reports();
     let alarmed = reports.any(|report| report.errors.iter().any(|it| it.contains("CORRUPT")));

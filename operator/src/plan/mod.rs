@@ -166,8 +166,8 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     plan
 }
 
-/// Adds a pod repair, such as a restart, to an in-place restore's `plan` that has no other step. If the restored member
-/// fails to start, the user can then fix it by editing the spec.
+/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, unless the plan already has a step. This
+/// lets a spec edit by the user reach a restored member that fails to start.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -322,8 +322,8 @@ fn plan_known_membership(
     plan.with_action_and_rule(rules::grow_volumes(desired, observed))
 }
 
-/// Plans for a member with an unexpected or duplicate peer URL. The membership is left unchanged, and the members keep
-/// their pods.
+/// Returns the plan for a cluster in which a member has an unexpected or duplicate peer URL. The plan only waits: it
+/// does not change the membership, and every member keeps its pod.
 fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
     let pod_of = |id| {
         let mut reports = observed.reports.iter();

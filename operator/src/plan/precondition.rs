@@ -97,8 +97,9 @@ impl Action {
     }
 }
 
-/// Returns the preconditions for adding a learner: one `LacksClaim` for each responding member that has no usable PVC
-/// in the cache. The learner would replace such a member, so the executor must confirm that the cache is right.
+/// Returns what to confirm before adding a learner. If the cache shows no usable PVC for a responding member, the
+/// learner would replace that member. The cache may be stale, so each such member gets a `LacksClaim` precondition,
+/// which is checked with the API server.
 fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
@@ -109,8 +110,8 @@ fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     serving.map(precondition).collect()
 }
 
-/// Returns the preconditions for restarting a pod. For example, a running pod's node must not be cordoned, unless the
-/// restart is part of a quorum recovery.
+/// Returns what must still be true right before a pod is restarted. For example, the node of a running pod must not be
+/// cordoned. Only a restart for a quorum recovery skips the check of the node.
 fn restart_preconditions(
     ordinal: u32,
     why: RestartReason,

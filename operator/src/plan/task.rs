@@ -20,8 +20,8 @@ pub enum Task {
     Follow {
         pod: String,
     },
-    /// Delete a log archiver pod that is no longer needed or is being replaced. `is_lost` means that its kubelet is
-    /// gone and cannot confirm the termination.
+    /// Delete a log archiver pod that is no longer needed or is being replaced. `is_lost` is true if the kubelet on the
+    /// pod's node is gone, and so cannot confirm that the pod has stopped.
     EndFollower {
         pod: String,
         uid: String,

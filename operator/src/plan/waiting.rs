@@ -1,7 +1,7 @@
 //! The reasons why the planner waits. Each becomes a status condition and a log line.
 //!
-//! Invariants: a condition reason never changes. A message says what the operator waits for and what the user can do.
-//! Both are defined in the variant's arm of `Waiting::describe`.
+//! Invariants: a condition's `reason` string is never renamed. Its `message` says what the operator waits for and what
+//! the user can do. `Waiting::describe` defines both strings for each variant.
 
 use std::fmt;
 

@@ -134,8 +134,8 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
     }
 }
 
-/// Computes the `Ready` condition from the cluster's phase, so that it normally changes in the same status write. One
-/// briefly unavailable member sets `Degraded` but leaves `Ready` true.
+/// Computes the `Ready` condition. It is derived from `phase`, so that the condition and the phase normally change in
+/// the same status write. If one member is briefly unavailable, `Degraded` turns true but `Ready` stays true.
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
@@ -151,8 +151,8 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     new_condition(READY, holds, &format!("{phase:?}"), message)
 }
 
-/// Whether the cluster counts as stopped. `spec.size` must be 0, and no member may have its data on a deleted PVC. If
-/// there are external voters, all managed pods must also be gone.
+/// Whether the cluster counts as stopped. Requires that `spec.size` is 0 and that no member still keeps its data on a
+/// deleted PVC. A cluster with external voters is stopped only once this operator's pods are gone too.
 fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
@@ -228,8 +228,8 @@ fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
     observed.status.cluster_id.is_none() || observed.status.is_awaiting_first_members() && !is_lost
 }
 
-/// Whether the cluster is scaling up from 0 and its pods are younger than `MEMBER_START_TIMEOUT`. Quorum is not
-/// reported as lost until then.
+/// Whether the cluster is scaling up from 0 and all its pods are younger than `MEMBER_START_TIMEOUT`. While this is
+/// true, the status does not report quorum as lost, because the members are still starting.
 fn is_scaling_up_from_zero(observed: &Observed, now: Timestamp) -> bool {
     let mut conditions = observed.status.conditions.iter();
     let stopped = conditions.any(|it| {
@@ -347,8 +347,8 @@ fn degraded_condition(
     new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy")
 }
 
-/// Returns a warning if the user's quota exceeds the smallest volume. The disk would fill up, and the member crash,
-/// before etcd enforces the quota.
+/// Returns a warning if the database quota in the spec is larger than the smallest volume. That volume would fill up
+/// and crash its member before etcd enforces the quota.
 fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<String> {
     let quota = desired.options.quota_backend_bytes?;
     let claims = observed.claims.values();

@@ -1,7 +1,7 @@
 //! Status fields for clusters with external members, which this operator does not manage.
 //!
-//! Invariants: the status records the endpoints of a joined cluster's members together with its ID, because the
-//! operator has no other record of them.
+//! Invariants: when this cluster joins an existing etcd cluster, one status write records both that cluster's ID and
+//! its members' endpoints. The operator has no other record of those endpoints.
 
 use crate::{
     api::{MemberRole, MemberStatus, version::EtcdVersion},
@@ -45,8 +45,8 @@ fn is_operator_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Computes `status.guest`: whether the etcd cluster belongs to its external members. True while external members
-/// exist, if the managed members joined them through `spec.bootstrap.join` or no managed member is left.
+/// Computes `status.guest`, which says that the etcd cluster belongs to its external members. True if external members
+/// exist, and either this operator's members joined them (`spec.bootstrap.join`) or none of its members is left.
 pub(super) fn has_joined_external_cluster(
     desired: &Desired,
     observed: &Observed,

@@ -14,8 +14,8 @@ use crate::{
     resources::backup::archiver_pod::{archiver_backup_name_prefix, archiver_pod_name},
 };
 
-/// How long after its deletion deadline a terminating archiver pod is force-deleted, because its node is unreachable.
-/// This is safe: two archivers that run at once do no harm.
+/// How long an archiver pod may keep terminating after its deletion deadline. After that, its node is assumed to be
+/// unreachable and the pod is force-deleted. This is safe, because two archivers can run at once without harm.
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// How old an archiver pod must be before it is recreated because its cloud workload identity was not injected.
@@ -24,7 +24,8 @@ const ARCHIVER_RECREATE_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
 /// How long the archiver gets to become ready after a full backup. The configured upload interval is added to this.
 const ARCHIVER_READY_BASE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// How many full backups in a row the log archiver gets without back-off. On a busy cluster it needs two to catch up.
+/// How many full backups in a row the log archiver (the pod that streams writes to the backup store) may request before
+/// further backups are delayed. On a busy cluster, the archiver needs two backups to catch up.
 const MAX_IMMEDIATE_BACKUPS: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
@@ -73,8 +74,9 @@ fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodV
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Estimates when the archiver asked for a full backup, in case the request was lost with its previous pod. Returns the
-/// time at which the archiver became unready, if it has stayed unready despite quorum and no backup was taken since.
+/// Estimates when the log archiver asked for a full backup. Needed because the request is lost if the archiver's pod is
+/// replaced. If the archiver has stayed unready although the cluster has quorum, it is assumed to have asked when it
+/// became unready. Returns `None` otherwise, or if a backup was taken since then.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
@@ -95,8 +97,8 @@ fn archiver_ready_timeout(backups: &BackupsView) -> SignedDuration {
     ARCHIVER_READY_BASE_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
 }
 
-/// Returns the task that takes a full backup for the archiver to resume from. Returns `None` if a backup is running, if
-/// the archiver may still resume from the latest backup, or during the back-off.
+/// Returns the task that takes a full backup, from which the log archiver can resume streaming. Returns `None` if a
+/// backup is already running, if the latest backup may still be enough, or if too many backups were taken recently.
 fn request_full_backup(
     desired: &Desired,
     backups: &BackupsView,
@@ -118,8 +120,9 @@ fn request_full_backup(
     Some(Task::BackUp { name, why: BackupReason::Log(requested) })
 }
 
-/// Whether the backup `latest` may still satisfy the archiver's request for a full backup. True if the backup began at
-/// or after the time `requested`. An older backup counts only until the archiver should have become ready with it.
+/// Whether the log archiver may still resume from the backup `latest`, and so needs no new one. True if the backup
+/// began at or after `requested`, the time of the archiver's request. Also true if the backup completed so recently
+/// that the archiver has not had time to become ready.
 fn may_resume_from_latest(
     backups: &BackupsView,
     latest: &LatestBackup,

@@ -91,8 +91,9 @@ fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) ->
     Some(Task::BackUp { name: due.name, why: BackupReason::Schedule(due.time) })
 }
 
-/// Returns the next task of a drill (restore test). A drill starts only once this cluster's pods run the spec's etcd
-/// image. That proves that the image can be pulled; otherwise a pull failure in the drill would look like a bad backup.
+/// Returns the next task of a drill (restore test). A drill starts only after this cluster's pods run the etcd image in
+/// the spec, which proves that the image can be pulled. Otherwise a drill could fail to pull the image, and the backup
+/// would be reported as bad.
 fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
     let (cluster, drill) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
     let end = || {
@@ -119,8 +120,8 @@ fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestam
     }
 }
 
-/// Returns the task that compares the keys of a drill (restore test) cluster with its backup, once the cluster serves.
-/// Returns `None` if the status already has the result.
+/// In a cluster that was created for a drill (restore test), returns the task that compares the restored keys with the
+/// backup. Returns `None` until the cluster serves requests, and once the status has the result.
 fn drill_comparison_task(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();

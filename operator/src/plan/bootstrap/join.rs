@@ -1,8 +1,8 @@
 //! Checks whether a new EtcdCluster can join an existing etcd cluster (`spec.bootstrap.join`). Members are then added
 //! as in any scale-up.
 //!
-//! Invariants: these checks only read the existing cluster. Once the status has its ID, this cluster never bootstraps
-//! empty.
+//! Invariants: these checks never change the existing cluster. Once the status records the existing cluster's ID, the
+//! operator never bootstraps an empty cluster for this EtcdCluster.
 
 use std::net::IpAddr;
 
@@ -16,8 +16,9 @@ use crate::{
     validate::Desired,
 };
 
-/// The oldest etcd 3.5 patch release that can join an existing cluster. In older releases a learner passes the
-/// readiness probe, so the client Service would send requests to a learner whose promotion is waiting for approval.
+/// The oldest etcd 3.5 patch release that can join an existing cluster. While joining, a learner may have to wait for
+/// the user to approve its promotion. In older releases a learner passes the readiness probe, so during that wait the
+/// client Service would send it requests that it cannot serve.
 const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
 /// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether

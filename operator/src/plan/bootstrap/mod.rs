@@ -20,8 +20,9 @@ use crate::{
 /// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
 pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
-/// Whether the cluster has been bootstrapped: the status has a cluster ID, or a member is configured as part of an
-/// existing cluster. The second test is skipped during a restore, which configures the member that way from the start.
+/// Whether the cluster has been bootstrapped. True if the status has a cluster ID. Also true if a member's
+/// configuration says that the cluster already exists, except during a restore, which writes such a file from the
+/// start.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
         || (restored_backup_name(observed).is_none() && has_existing_cluster_config(observed))
@@ -105,8 +106,9 @@ fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> 
     (count > 0).then_some(count.min(MAX_CLUSTER_SIZE))
 }
 
-/// Makes the kubelet refresh the configuration file of a one-member cluster that bootstrapped without a seed pod. The
-/// mounted file still has `initial-cluster-state: new`, so the member would bootstrap again if its volume were emptied.
+/// Makes the kubelet refresh the mounted configuration file of a one-member cluster that bootstrapped without a seed
+/// pod (a pod that creates the data directory in advance). Until the refresh, the file has `initial-cluster-state:
+/// new`. If the volume were emptied in that time, the member would bootstrap a new cluster.
 pub(super) fn refresh_bootstrap_config(
     desired: &Desired,
     observed: &Observed,

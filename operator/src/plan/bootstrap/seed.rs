@@ -19,17 +19,19 @@ use crate::{
     validate::Desired,
 };
 
-/// How long to wait for a seed pod that is scheduled but unfinished before bootstrapping with only the seeded majority.
+/// How long bootstrap waits for a seed pod (which creates a data directory) that is scheduled but has not finished.
+/// After that, the cluster starts with only the members that have data, if they are a majority.
 const SCHEDULED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-/// How long to wait for unschedulable, rejected or failed seed pods before bootstrapping with only the seeded majority.
+/// How long bootstrap waits for seed pods (which create the data directories) that are unschedulable, rejected or
+/// failed. After that, the cluster starts with only the members that have data, if they are a majority.
 const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// The minimum time that a failed seed pod is kept before a retry, so that the user can read its error.
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// How much longer a seed pod may seem stuck than a member's pod before the operator makes the kubelet resync it. The
-/// margin avoids needless resyncs, each of which delays the seed pod's deletion by a second.
+/// Extra time that a seed pod gets, compared with a member's pod, before the operator treats it as stuck and makes the
+/// kubelet resync it. This avoids needless resyncs, which each delay the seed pod's deletion by a second.
 const SEED_POD_RESYNC_MARGIN: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
@@ -139,9 +141,9 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Continues the bootstrap with fewer members if most volumes are seeded (have a data directory) and the other seed
-    /// pods have timed out. The unseeded members must not start yet: their pods could occupy the nodes that the seeded
-    /// volumes are bound to.
+    /// Continues the bootstrap with fewer members if a majority of the volumes is seeded (has a data directory) and the
+    /// other seed pods have timed out. The members without data are left out for now, because their pods could take the
+    /// nodes that the seeded volumes are bound to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedPodView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
@@ -196,8 +198,8 @@ impl SeedPlanner<'_> {
         (is_outdated || has_failed) && !seed.pod.terminating
     }
 
-    /// Whether the retry delay of a failed seed pod has passed. The delay grows with the time that the bootstrap has
-    /// taken.
+    /// Whether a failed seed pod has waited long enough to be retried. The longer the bootstrap has already taken, the
+    /// longer the wait.
     fn may_retry_seed_pod(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
         let began = self.undeleted_pvc(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
@@ -237,8 +239,8 @@ impl SeedPlanner<'_> {
     }
 }
 
-/// Names the StorageClass if the scheduler's message `why` reports an unbound PVC. The scheduler uses the same text
-/// for a missing StorageClass and for a slow provisioner.
+/// If the scheduler's message `why` reports an unbound PVC, returns advice that names the StorageClass to check. `why`
+/// alone does not help the user, because it is the same for a missing StorageClass and for a slow provisioner.
 fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<String> {
     let advice = match class.filter(|it| !it.is_empty()) {
         Some(class) => format!("check that StorageClass {class} exists and can provision volumes"),

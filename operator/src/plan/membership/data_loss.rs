@@ -1,8 +1,8 @@
 //! Detects whether a member has lost its data. Any one piece of evidence is enough.
 //!
-//! Invariants: a responding member counts as lost only if its hash differs from the majority's. Being unreachable is no
-//! evidence, because a node may return with its data. Nor is a crash: a full disk, a permission error or a bad setting
-//! also stop etcd and leave its data intact.
+//! Invariants: a responding member counts as lost only if its data hash differs from the majority's. Being unreachable
+//! is not evidence of loss, because the node may return with the data. A crash is not evidence either: a full disk, a
+//! permission error or a bad setting also stop etcd, but leave the data intact.
 
 use std::fmt;
 
@@ -54,8 +54,9 @@ impl fmt::Display for DataLoss {
 }
 
 impl DataLoss {
-    /// Whether this kind of loss proves that the member once had data, even if etcd lists it as unstarted. Such a
-    /// member must be replaced: after losing acknowledged log entries, even a learner cannot restart with its ID.
+    /// Whether this kind of loss proves that the member once had data, even if etcd lists the member as unstarted. Such
+    /// a member must be replaced, even if it is a learner. It has lost log entries that it acknowledged, so it cannot
+    /// restart under the same ID.
     pub(in crate::plan) fn proves_member_had_data(self) -> bool {
         let causes = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
         matches!(self, Self::Said(cause) if causes.contains(&cause))
@@ -109,8 +110,9 @@ pub(in crate::plan) fn detect_data_loss(
     }
 }
 
-/// Whether the cluster has quorum and no member runs a later etcd minor version than `pod`. If so, the other members
-/// cannot be why etcd in `pod` fails with a "version too old" error; the cause must be the data on the pod's volume.
+/// Whether the cluster has quorum and no member runs a later etcd minor version than `pod`. Used when etcd in `pod`
+/// fails with a "version too old" error. If no other member is newer, the error must come from the data on the pod's
+/// volume.
 fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {
@@ -129,8 +131,8 @@ pub(in crate::plan) fn is_running_from_current_pvc(observed: &Observed, ordinal:
     is_mounted && pod.running && pod.joined
 }
 
-/// Whether the pod keeps a deleted PVC alive. Kubernetes removes a PVC only after the last scheduled pod that uses it,
-/// so until then the data is available.
+/// Whether the pod would keep its PVC from disappearing if the PVC is deleted. Kubernetes keeps a deleted PVC, and so
+/// its data, until the last scheduled pod that uses the PVC is gone.
 fn blocks_pvc_deletion(pod: &PodView) -> bool {
     !pod.terminating && (pod.running || pod.node.is_some() || pod.last_exit.is_some())
 }
@@ -145,9 +147,9 @@ pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
 
 /// Whether the pod's volume is pinned to a node that no longer exists.
 ///
-/// `ClaimView::home` has the answer if the operator may read PVs and Nodes. Otherwise, the node counts as gone if the
-/// scheduler's message (reworded in Kubernetes 1.33) says that volume affinity rules out every node. A node that is
-/// merely unreachable does not trigger this, because the message lists it under its taint.
+/// Uses `ClaimView::home` if the operator has permission to read PVs and Nodes. Otherwise, checks whether the
+/// scheduler's message (reworded in Kubernetes 1.33) says that volume affinity rules out every node. An unreachable
+/// node is not mistaken for a deleted one: the message blames that node's taint, not volume affinity.
 fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     let Some(text) = pod.trouble.as_deref() else { return false };
     match claim.map(|claim| claim.home) {

@@ -37,8 +37,9 @@ pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) ->
     Some(member.name.clone())
 }
 
-/// Whether the member's PVC was deleted: the PVC recorded in the status is terminating, gone or replaced. If none is
-/// recorded yet, this is true for a member that serves although its PVC is missing, terminating or unbound.
+/// Whether the member's PVC was deleted. True if the PVC that the status records is terminating. Also true if the
+/// member still serves although that PVC is gone or was replaced. If the status records no PVC yet, true if the member
+/// serves although its current PVC is missing, terminating or unbound.
 pub(super) fn is_claim_deleted(
     observed: &Observed,
     ordinal: u32,

@@ -50,8 +50,8 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_to_replace(cluster).is_some()
 }
 
-/// Whether to add a learner beyond the desired size, to replace a voter whose PVC was deleted. One extra member is
-/// allowed for each such voter, and for each unresponsive voter, whose PVC may have been deleted too.
+/// Whether to add a learner beyond the desired size, to replace a voter whose PVC was deleted. The cluster may have one
+/// extra member per such voter. Unresponsive voters count too, because their PVCs may also have been deleted.
 pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     let may_go = cluster.voters().filter(|it| !serves_from_intact_claim(cluster, *it)).count();
@@ -111,8 +111,9 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// Blocks a pod restart that would destroy a member's data because its PVC was deleted; other actions pass through.
-/// Instead of that restart, returns a reason to wait, or an in-place image update for a stopped, outdated container.
+/// Returns `action` unchanged, unless it restarts a pod whose PVC was deleted and would so destroy the member's data.
+/// If that pod's container is stopped and has an outdated image, returns an action that updates the image in place.
+/// Otherwise returns a reason to wait.
 pub(in crate::plan) fn block_data_losing_restart(
     desired: &Desired,
     observed: &Observed,

@@ -27,8 +27,8 @@ pub(in crate::plan) fn do_externals_have_quorum(cluster: &Cluster<'_>) -> bool {
     healthy.count() >= quorum_size(cluster.gate.voter_count())
 }
 
-/// Whether promoting another managed member would leave the external members of a joined cluster without their own
-/// quorum.
+/// Whether one more managed voter would end the majority of the healthy external voters. Applies only if this cluster
+/// has joined an existing etcd cluster.
 pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> bool {
     let healthy = externals_not_being_removed(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     let is_guest =
@@ -36,8 +36,9 @@ pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> boo
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
-/// Removes the next external member that the user approved for removal: unhealthy members first, the leader last.
-/// Removing a healthy member waits for healthy managed voters and, if no external member is to stay, for any resize.
+/// Removes the next external member whose removal the user has approved. Unhealthy members go first and the leader
+/// last. A healthy member is removed only while all managed voters are healthy. If all external members are to be
+/// removed, a healthy one also stays until any resize has finished.
 pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
@@ -71,16 +72,16 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
 }
 
-/// Returns a reason to wait if `spec.size` is 0 and there are fewer external voters than managed ones. After the
-/// scale-down, the external voters would hold the only copies of the data.
+/// Returns a reason to postpone a scale-down to 0 if there are fewer external voters than managed voters. Only the
+/// external voters would remain, and they would hold too few copies of the data.
 pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
     is_too_few.then_some(Waiting::OthersTooFew { others, ours })
 }
 
-/// Whether the external members have bootstrapped a new cluster, for example after losing their volumes. The cluster ID
-/// does not reveal this, because etcd derives the same ID from the same flags.
+/// Whether the external members have bootstrapped a new cluster, for example after losing their volumes. Comparing
+/// cluster IDs would not detect this: etcd derives the ID from its flags, so the new cluster has the same ID.
 pub(in crate::plan) fn have_externals_rebootstrapped(
     observed: &Observed,
     members: &[Member],
@@ -94,8 +95,8 @@ pub(in crate::plan) fn have_externals_rebootstrapped(
     !observed.others.urls.is_empty() && ahead.next().is_some()
 }
 
-/// Returns why a version change must wait, if an external member runs a different minor release than the spec names.
-/// Once some members run the later release, those on the earlier release cannot restart.
+/// Returns a reason to delay a version change if an external member runs a different minor release than the spec names.
+/// The change would mix two releases, and members on the earlier one could then no longer restart.
 pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let target = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_by_id(it.id));
@@ -128,8 +129,9 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns advice to repair the network if this cluster joined external members that may still be serving without it. A
-/// quorum recovery would do harm: the external members would shut down on reconnecting to the recovered cluster.
+/// If this cluster joined external members that may still be serving on their own, returns advice to repair the network
+/// between the two groups. A quorum recovery would do harm instead: the external members would shut down as soon as
+/// they reconnected to the recovered cluster.
 pub(in crate::plan) fn partition_advice(
     identity: &ClusterIdentity,
     observed: &Observed,

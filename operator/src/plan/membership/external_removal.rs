@@ -48,8 +48,8 @@ pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<
     Some(format!("if this external member is permanently gone, remove it: {command}"))
 }
 
-/// Returns the names of the external voters whose removal is not approved yet, and the annotation that approves it. The
-/// annotation lists all external voters, because setting it overwrites the earlier approvals.
+/// Returns the names of the external voters whose removal the user has not approved yet, and an annotation that gives
+/// this approval. The annotation lists the already approved voters too, because it overwrites the previous value.
 pub(in crate::plan) fn voter_removal_approval(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -16,16 +16,17 @@ use crate::{
     validate::Desired,
 };
 
-/// A learner that makes no progress for this long is removed and added again, because it blocks all other membership
-/// changes.
+/// How long a learner may make no progress before it is removed and added again. A limit is needed because a stuck
+/// learner blocks all other membership changes.
 pub(crate) const LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed from the cluster";
 
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
-/// How long the first learner's promotion is delayed so that a second learner can be added. etcd accepts a new member
-/// once the voters have been connected for 5 s, so waiting longer would not help.
+/// How long the first learner's promotion may be delayed so that a second learner can be added. etcd rejects a new
+/// member until the voters have been connected for 5 s. If it still rejects the learner after this timeout, more
+/// waiting would not help.
 const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.
@@ -89,12 +90,12 @@ fn try_promote(
     }
 }
 
-/// How long the leader's attempt to connect to a new learner takes to time out. Before that, the leader's metrics can
-/// show the learner as reachable even though only the learner can open connections.
+/// How long the leader takes to notice that it cannot connect to a new learner. Until then, the leader's metrics may
+/// show the learner as reachable even if connections work only from the learner to the leader.
 const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
-/// Returns why the leader may be unable to reach the learner. etcd does not check this: it would promote a learner that
-/// can open connections but not accept them.
+/// Returns a reason to delay a promotion if the leader may be unable to connect to the learner. The operator must check
+/// this, because etcd would promote a learner that can open connections but cannot accept them.
 fn unreachable_reason(
     cluster: &Cluster<'_>,
     ordinal: u32,
@@ -149,12 +150,13 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
     !member.has_started() && was_removed && is_its_own
 }
 
-/// Promotes a running learner that does not serve clients yet, if the other voters keep quorum without it. The leader
-/// rejects the promotion if the learner is not in sync.
+/// Promotes a running learner that does not serve clients yet, provided that the other voters are a quorum without it.
+/// This is safe, because the leader rejects the promotion of a learner that is not in sync.
 ///
-/// This saves seven seconds for a learner that catches up from a snapshot. The snapshot hides the log entry that
-/// publishes the learner's URLs, so the learner times out and publishes again before it serves. Since 3.6, etcd sends a
-/// snapshot once the log has over 100 entries (`compactRaftLog` and `memorySnapshotCount` in etcd's `server.go`).
+/// Promoting early saves seven seconds when a learner catches up from a snapshot. A learner serves only after applying
+/// the log entry that publishes its URLs. If a snapshot replaces that entry, the learner must time out and publish
+/// again. Since 3.6, etcd sends a snapshot once the log has over 100 entries (`compactRaftLog` and
+/// `memorySnapshotCount` in etcd's `server.go`).
 fn promote_unresponsive_learner(
     cluster: &Cluster<'_>,
     ordinal: u32,
@@ -169,8 +171,8 @@ fn promote_unresponsive_learner(
     RuleOutcome::Wait(Waiting::LearnerStarting { member, trouble: cluster.pod_problem(ordinal) })
 }
 
-/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. If both learners
-/// started at once, each would wait for the other to publish its member name.
+/// Adds a second learner if etcd allows it, every voter is healthy, and the first learner has joined. The first must
+/// join beforehand, because two learners that start together each wait for the other to publish its member name.
 fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let learners: Vec<_> = cluster.learners().collect();
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
@@ -187,8 +189,9 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     steps::add_learner(cluster).into_action()
 }
 
-/// Returns how many learners may exist at once: the lowest limit of any voter's etcd version (1 if unknown). A planned
-/// downgrade's version counts too: if it skipped a second learner when replaying the log, the members would diverge.
+/// Returns how many learners may exist at once. Each etcd version has its own limit (1 if the version is unknown), and
+/// the lowest limit among the voters applies. So does the limit of a planned downgrade's target version. That version
+/// could skip a second learner when it replays the log, and the members would then diverge.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     if !cluster.others.is_empty() {
         return 1;

@@ -37,8 +37,8 @@ pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
     RuleOutcome::Act(Action::UpdatePeerUrl { ordinal, id: member.id, secure })
 }
 
-/// Reports the rollout as unfinished while any peer URL still has to switch to or from TLS. The switch happens between
-/// two rounds of restarts, when every pod is up to date, so the rollout would otherwise look complete.
+/// Reports the rollout as unfinished while any peer URL still has to switch to or from TLS. The URLs switch between two
+/// rounds of restarts. At that point every pod is up to date, so the rollout would otherwise look complete.
 pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
     let next = members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty());
     let Some((next, _)) = next else {

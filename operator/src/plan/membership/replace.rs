@@ -53,8 +53,8 @@ pub(in crate::plan) fn remove_member_with_lost_data(
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
-/// Disarms a stale `CORRUPT` alarm: one whose member was removed, or one that remains although no member is corrupt.
-/// Any such alarm blocks writes on the whole cluster.
+/// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the
+/// member that it names was removed, or if no member is corrupt.
 pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
     let reports = cluster.observed.all_reports();
     let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
@@ -65,8 +65,8 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
-/// Restarts a pod in which etcd can never start. That is a pod whose PVC was deleted before it ran, or a new member's
-/// pod that still mounts the previous member's volume or has no configuration file.
+/// Restarts a pod in which etcd can never start. There are three cases: the PVC was deleted before the pod ran; a new
+/// member's pod still mounts the previous member's volume; or a new member's pod has no configuration file.
 pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
@@ -98,9 +98,9 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
     restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }
 
-/// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after scheduling. The
-/// StatefulSet controller does not repair this for an existing pod. Always false if the member responds, which proves
-/// that the pod runs even if the kubelet has not reported that yet.
+/// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after the pod was
+/// scheduled. The StatefulSet controller repairs neither case for an existing pod. Always false if the member responds:
+/// the pod is then running, even if the kubelet has not reported that yet.
 fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
@@ -108,8 +108,8 @@ fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     observed.report_by_ordinal(ordinal).is_none() && pod.is_some_and(has_no_volume)
 }
 
-/// Whether the PVC was recreated after its pod was scheduled. With `WaitForFirstConsumer`, only the scheduler
-/// triggers provisioning, and it never looks at a scheduled pod again.
+/// Whether the PVC was recreated after its pod was scheduled. With `WaitForFirstConsumer`, such a PVC never gets a
+/// volume: only the scheduler triggers provisioning, and the scheduler ignores pods that are already scheduled.
 fn was_recreated_after_scheduling(claim: &ClaimView, pod: &PodView) -> bool {
     let is_pending = !claim.has_volume() && !claim.terminating;
     is_pending && claim.created >= pod.created && pod.node.is_some() && !pod.has_run()

@@ -53,13 +53,14 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
     }
 }
 
-/// Chooses the member to remove, by default the one with the highest ordinal.
+/// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
 ///
-/// An unreachable member is preferred if its ordinal is beyond the desired size. It is also preferred if removing a
-/// healthy one would leave no fault tolerance, or fewer copies of the data than the desired size.
+/// An unreachable member is chosen instead in two cases:
+/// - Its ordinal is beyond the desired size.
+/// - Removing a healthy member would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
-/// Returns a reason to wait while the unreachable member may only be rebooting.
+/// In the second case, returns a reason to wait until the member has been down for too long to be just rebooting.
 fn choose_member_to_remove<'a>(
     desired: &Desired,
     cluster: &Cluster<'a>,
@@ -98,19 +99,19 @@ fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
     margin(healthy, voters) > 0 && margin(healthy - 1, voters - 1) == 0
 }
 
-/// Whether removing a healthy member would leave fewer healthy copies of the data than the desired size. An unreachable
-/// member may have lost its copy.
+/// Whether removing a healthy member would leave fewer healthy members than the desired size. Unreachable members do
+/// not count as copies of the data, because they may have lost it.
 fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     cluster.gate.healthy_count() <= size
 }
 
-/// How much older than a pod a PVC may be and still count as created for that pod. The StatefulSet controller normally
-/// creates the PVC just before the pod. A PVC that is newer than the pod always counts.
+/// A PVC counts as created for a pod if it is at most this much older than the pod, or is newer than the pod. The
+/// tolerance is needed because the StatefulSet controller normally creates the PVC just before the pod.
 const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
-/// Whether `claim` is empty because it was created for `pod`, which has never run. Deleting such a PVC is pointless:
-/// the StatefulSet controller would create it again.
+/// Whether `claim` holds no data: it was created for `pod`, and that pod has never run. Deleting such a PVC is
+/// pointless, because the StatefulSet controller would create it again.
 fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     let made = claim.created.zip(pod.created);
     let for_it = made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_TO_POD_DELAY);

@@ -5,8 +5,9 @@
 use super::external_removal;
 use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
-/// Adds a learner at the lowest free ordinal. If that ordinal is above all members, first waits until any old pod and
-/// PVC there are gone. A gap between members needs no wait: its old PVC disappears when its pod is restarted.
+/// Adds a learner at the lowest free ordinal. If that ordinal is above all members' ordinals, first waits until its old
+/// pod and PVC are gone. An ordinal between two members needs no such wait, because its old PVC disappears when its pod
+/// is restarted.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(waiting) = wait_for_down_voter(cluster) {
         return RuleOutcome::Wait(waiting);
@@ -56,8 +57,8 @@ pub(in crate::plan) fn transfer_leadership_to_external(
     Some(Action::PassLeadership { from, to: cluster.member_name(other.id), id: other.id })
 }
 
-/// Returns the ordinal and ID of the healthy voter with the highest applied index. Ties go to the lowest ordinal, which
-/// a scale-down keeps.
+/// Chooses the successor of the leader `leaving`: the healthy voter with the highest applied index. Returns its ordinal
+/// and ID. A tie goes to the lowest ordinal, because a scale-down removes the highest ordinals.
 pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
     let voters = cluster.voters().map(|(ordinal, member)| (ordinal, member.id));
     let candidates = voters.filter(|&(_, id)| id != leaving && cluster.gate.is_healthy(id));
@@ -65,8 +66,8 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
     candidates.max_by_key(|&(ordinal, id)| (applied(id), std::cmp::Reverse(ordinal)))
 }
 
-/// Returns a reason to delay adding a member if an external voter is down: etcd would reject the addition, and only the
-/// user can repair or remove that voter. A voter that only the operator cannot reach does not count as down.
+/// Returns a reason not to add a member yet if an external voter is down, because etcd would reject the addition. Only
+/// the user can repair or remove that voter. A voter is not down merely because the operator cannot reach it.
 fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =

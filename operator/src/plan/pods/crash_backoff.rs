@@ -15,7 +15,8 @@ use crate::{
     validate::Desired,
 };
 
-/// Only a container that ran this long may skip its restart back-off. This also limits how often a pod is recreated.
+/// How long a container must have run before the operator skips its restart back-off by recreating the pod. This also
+/// limits how often a pod is recreated.
 const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
 /// A container that has not restarted this long after its exit is assumed to be in the kubelet's restart back-off.
 const BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
@@ -41,8 +42,8 @@ pub(in crate::plan) fn skip_backoff(
     restart::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
 }
 
-/// Triggers a resync of a pod that the kubelet saw just before its PVC was bound. The kubelet retries only after 10 to
-/// 15 s (`backOffPeriod` in its `pod_workers.go`), or when the pod changes.
+/// Makes the kubelet resync a pod that it first tried to start just before the pod's PVC was bound. The kubelet would
+/// otherwise wait 10 to 15 s (`backOffPeriod` in its `pod_workers.go`), but retries at once if the pod changes.
 pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
     // A seed pod has bound such a PVC before any member existed.
@@ -70,8 +71,9 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
         && age.is_some_and(|age| age >= VOLUME_BACKOFF_DETECTION_DELAY)
 }
 
-/// Whether a container that ran normally was killed and is in restart back-off. The kubelet reports `CrashLoopBackOff`
-/// at least 10 s late, so a restart that takes much longer than the usual second also counts as back-off.
+/// Whether a container ran normally, was killed, and now waits in restart back-off. The kubelet reports
+/// `CrashLoopBackOff` at least 10 s late. Back-off is therefore also assumed if the container has been down for much
+/// longer than the one second that a restart usually takes.
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
     let is_overdue = |finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY;

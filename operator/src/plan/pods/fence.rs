@@ -1,8 +1,8 @@
-//! Stops and restarts members that the user has fenced with the `fenced` annotation, to inspect their data or node.
+//! Stops the members that the user lists in the `fenced` annotation, so that the user can inspect their data or node.
 //!
-//! Invariants: a member that quorum needs is not stopped. A fenced member starts again only when the user removes it
-//! from the annotation. Its volume stays untouched: a line in its configuration file makes etcd exit before it opens
-//! its data, and the cluster is not resized meanwhile.
+//! Invariants: a member is not stopped if quorum depends on it. A fenced member starts again only when the user removes
+//! it from the annotation. The member's volume is never changed: a line in its configuration file makes etcd exit
+//! before opening the data, and the cluster is not resized while a member is fenced.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +35,8 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
     files
 }
 
-/// Copies the fence line, which keeps etcd from starting, from the `live` configuration file to the `updated` one,
-/// unless the user no longer fences the member. Used while the cluster has no quorum.
+/// Keeps a fenced member stopped when its configuration file is rewritten during an outage. Copies the line that makes
+/// etcd exit from `live` to `updated`, unless the user has removed the member from the `fenced` annotation.
 pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,

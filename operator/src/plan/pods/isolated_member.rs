@@ -17,12 +17,12 @@ use crate::{
     validate::Desired,
 };
 
-/// The minimum time without a leader before a member is restarted. Exceeds a default election and the recovery from a
-/// brief partition.
+/// The minimum time that a member must be without a leader before it is restarted. This is longer than an election with
+/// default settings, and longer than the recovery from a brief partition.
 const MIN_ISOLATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// Returns how long a member may be leaderless before it is restarted. An election takes one to two election timeouts,
-/// and as long again after a split vote.
+/// Returns how long a member may be without a leader before it is restarted. Allows at least four election timeouts: an
+/// election takes up to two, and a split vote adds up to two more.
 fn isolation_timeout(desired: &Desired) -> SignedDuration {
     let millis = desired.options.effective_election_timeout_ms().saturating_mul(4);
     MIN_ISOLATION_TIMEOUT.max(SignedDuration::from_millis(millis))
@@ -38,8 +38,9 @@ pub(in crate::plan) fn restart_isolated_voter(
     restart::restart_pod_action(cluster.observed, ordinal, RestartReason::Stranded)
 }
 
-/// Restarts one voter if a majority of voters is running but has no leader. The restart reconnects that voter to all
-/// its peers, which may be enough, so the next restart waits until every pod has run for `isolation_timeout`.
+/// Restarts one voter if a majority of the voters is running but has no leader. The restart reconnects that voter to
+/// all its peers, which may be enough to elect a leader. To allow time for that election, no voter is restarted until
+/// every pod has run for `isolation_timeout`.
 pub(in crate::plan) fn restart_isolated_without_quorum(
     desired: &Desired,
     observed: &Observed,

@@ -20,7 +20,8 @@ pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) 
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
-/// Returns the members with a lost CA that cannot be restarted, because their PVCs would be deleted with their pods.
+/// Returns the members that need a restart because they trust only lost CAs, but cannot be restarted: their PVCs would
+/// be deleted with their pods.
 fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
     let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
     let is_pinned = |it: &u32| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it);

@@ -28,8 +28,8 @@ pub(super) fn restart_outdated_pod(
     restart_when_template_synced(desired, observed, ordinal).into_action()
 }
 
-/// Restarts the pod, or waits until the StatefulSet controller has seen the new template. An earlier restart would
-/// recreate the old pod.
+/// Restarts the pod once the StatefulSet controller has seen the new pod template, and waits until then. If the pod
+/// were deleted earlier, the controller would recreate it from the old template.
 pub(super) fn restart_when_template_synced(
     desired: &Desired,
     observed: &Observed,

@@ -67,15 +67,16 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     restart_with_effective_template(desired, observed, *ordinal, now)
 }
 
-/// Whether the member's PVC is terminating and holds none of the member's data. A rollout must skip such a member: the
-/// executor would reject the restart in every reconcile, and the rule that replaces the member would never run.
+/// Whether the member's PVC is terminating and holds none of the member's data. A rollout must skip such a member.
+/// Otherwise every reconcile would plan a restart that is then rejected, and the member would never be replaced.
 fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
         && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
 }
 
-/// Whether recreating `pod` would change anything. Always true unless spec edits are being postponed. In that case,
-/// true only if the pod's template or configuration is outdated, or if the user requested a restart.
+/// Whether recreating `pod` would change anything. Normally true. While spec edits are postponed, a new pod would not
+/// get them, so this is true only if the pod differs from the StatefulSet's template, if its configuration is outdated,
+/// or if the user requested a restart.
 fn would_restart_change_pod(
     desired: &Desired,
     observed: &Observed,
@@ -88,7 +89,8 @@ fn would_restart_change_pod(
         || !effective_spec::keeps_current_pod_template(desired, observed, now)
 }
 
-/// Restarts a broken member. If spec edits are postponed, does not wait for them to reach the StatefulSet's template.
+/// Restarts a broken member. Normally, first waits until the StatefulSet's pod template matches the spec. While spec
+/// edits are postponed, the template will not be updated, so the pod is restarted with the existing template.
 fn restart_with_effective_template(
     desired: &Desired,
     observed: &Observed,
@@ -105,8 +107,8 @@ fn restart_with_effective_template(
     RuleOutcome::Act(Action::RestartPod { ordinal, uid, why })
 }
 
-/// Restarts an outdated, broken pod while the membership is unknown. Only considers pods that Kubernetes reports as not
-/// running, or as unready during a long outage.
+/// Restarts a pod that is both outdated and broken, while the member list is unknown. A pod counts as broken if
+/// Kubernetes reports it as not running, or if it is unready and the outage has lasted a long time.
 pub(in crate::plan) fn restart_broken_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -188,7 +190,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
-/// Returns why a rollout cannot start yet: other clusters are ahead in the queue for a new operator release, or
+/// Returns why a rollout cannot start yet. Either the operator was upgraded and restarts other clusters first, or
 /// external members block a change of the etcd version.
 fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
@@ -207,7 +209,8 @@ fn is_pod_status_stale(observed: &Observed, ordinal: u32, pod: &PodView) -> bool
     !pod.running && observed.report_by_ordinal(ordinal).is_some()
 }
 
-/// Whether an unready member is recovering: it has a leader and turned unready only recently. Quorum may need its vote.
+/// Whether an unready member is probably rejoining the cluster: it sees a leader, and it became unready only recently.
+/// Such a member does not count as broken, because quorum may depend on its vote.
 fn is_member_rejoining(
     observed: &Observed,
     member: &Member,
@@ -226,8 +229,9 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
     !ready && quorum_loss::unavailable_since(&observed.status).is_some_and(is_long)
 }
 
-/// Returns why the rollout must wait if it is an unprepared minor downgrade, after which members would fail to start.
-/// Spec validation can miss such a downgrade, because the status may not show yet that all members were upgraded.
+/// Returns a reason to wait if the rollout would downgrade etcd by a minor version before the databases are converted.
+/// The members would then fail to start. Spec validation can miss such a downgrade, because it relies on the status,
+/// which may not show yet that all members were upgraded.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -241,7 +245,7 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     (all_upgraded && !is_prepared).then(|| database_format::describe_downgrade_wait(version))
 }
 
-/// Returns text that says what a minor version change is waiting for, if the backup before that change is incomplete.
+/// Returns a reason to wait if the backup that must precede a minor version change is not complete yet.
 pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<String> {
     let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
     Some(format!(
@@ -249,8 +253,8 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
     ))
 }
 
-/// Returns why a minor upgrade must wait if the API server is rejecting the operator's writes. The upgrade has to
-/// record the new etcd version on the PVCs, so that a later cluster that adopts these PVCs can check its version.
+/// Returns a reason to delay a minor upgrade if the API server is rejecting the operator's writes. An upgrade must
+/// write the new etcd version to the PVCs, because a cluster that later adopts these PVCs checks that version.
 fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();

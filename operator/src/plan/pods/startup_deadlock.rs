@@ -12,8 +12,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::restart;
 use crate::plan::{Action, Cluster, RestartReason};
 
-/// How long new members may run without joining the cluster before they count as deadlocked. An empty member needs less
-/// time than this to start, once all DNS names resolve.
+/// How long new members may run without joining the cluster before they count as deadlocked. Once all DNS names
+/// resolve, a member with no data normally starts in less time.
 const JOIN_DEADLOCK_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Restarts the deadlocked member with the highest ordinal. This closes the connections that block the other members.

@@ -93,8 +93,8 @@ pub(in crate::plan) fn deleted_claim_advice(
     prepend_remove_externals_advice(&desired.identity, observed, advice)
 }
 
-/// Explains how to save the data of a member whose PVC was deleted. The command that deletes its pod is included only
-/// if another volume or a backup remains.
+/// Returns advice on how to save the data of a member whose PVC was deleted. If another volume or a backup also has the
+/// cluster's data, the advice adds a command to skip saving and delete the member's pod.
 pub(in crate::plan) fn save_data_advice(
     desired: &Desired,
     observed: &Observed,
@@ -135,8 +135,8 @@ fn prepend_remove_externals_advice(
     advice
 }
 
-/// Returns the advice for a cluster without quorum in which an external voter still responds. A recovery while that
-/// voter runs could cause a split brain.
+/// Returns advice for the user if quorum is lost but an external voter still responds. That voter must be stopped
+/// before a quorum recovery, because otherwise the recovery could cause a split brain.
 fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
     let is_our_voter = |report: &&MemberStatusResponse| {
         !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
@@ -167,8 +167,8 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     ))
 }
 
-/// Returns advice to bring back an unresponsive voter that may still have the data, or `None` if there is no such
-/// voter. An external voter qualifies until the user names it in the `remove-members` annotation.
+/// Advises the user to bring back an unresponsive voter that may still have the data. Returns `None` if there is no
+/// such voter. External voters that the user has listed in the `remove-members` annotation are left out.
 fn unresponsive_voter_advice(
     identity: &ClusterIdentity,
     observed: &Observed,
@@ -351,7 +351,8 @@ fn current_outage_restore_request(target: &str, observed: &Observed, now: Timest
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 
-/// Builds a `restore` annotation for the backup `target`. It expires when the outage ongoing at the time `outage` ends.
+/// Builds the `restore` annotation with which the user can restore the backup `target` during one specific outage.
+/// `outage` is a time within that outage. The request expires when the outage ends.
 pub(in crate::plan) fn outage_restore_request(
     target: &str,
     observed: &Observed,
@@ -374,8 +375,8 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
     mismatch.into_iter().chain(stop).collect()
 }
 
-/// Returns a warning to stop the external members first. They could form their own majority beside the recovered
-/// cluster.
+/// Returns a warning that the user must stop the external members before a recovery. Otherwise they could form their
+/// own majority and run beside the recovered cluster. Empty if there are no external members.
 fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> String {
     let names: Vec<&str> =
         observed.recorded_external_members(identity).map(|it| it.name.as_str()).collect();

@@ -53,8 +53,8 @@ pub(crate) fn is_recovery_approval_expired(
         && desired.recovery_token == next_recovery_approval_value(&observed.status)
 }
 
-/// Whether quorum returned and was lost again since the status recorded the outage. A commit index beyond
-/// `status.lostAtIndex` proves that, because nothing commits without quorum.
+/// Whether the current outage is a later one than the outage that the status records. True if a member's commit index
+/// is above `status.lostAtIndex`: entries commit only with quorum, so quorum must have returned in between.
 pub(in crate::plan) fn is_new_outage(observed: &Observed) -> bool {
     let before = observed.status.lost_at_index;
     before.is_some_and(|before| highest_commit_index(observed).is_some_and(|last| last > before))
@@ -66,8 +66,9 @@ pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
     serving.chain(observed.unserved.values().copied()).max()
 }
 
-/// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. Each member's `lastSeen` is checked too, because
-/// `Available` may have turned `False` earlier for another reason, such as a stop or a full database.
+/// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. The `Available` condition alone cannot show this: it
+/// may have turned `False` earlier for another reason, such as a stop or a full database. Each unresponsive member's
+/// `lastSeen` must therefore be that old too.
 pub(in crate::plan) fn has_outage_lasted_min_period(observed: &Observed, now: Timestamp) -> bool {
     let long = |since: &Time| now.duration_since(since.0) >= MIN_OUTAGE_PERIOD;
     let available = observed.status.conditions.iter().find(|it| it.type_ == AVAILABLE);

@@ -41,8 +41,8 @@ use crate::{
     validate::Desired,
 };
 
-/// If the surviving member has no leader after running this long, it was started without `force-new-cluster`. With that
-/// flag, it becomes leader within two seconds.
+/// How long a quorum recovery waits for the surviving member to become leader. With `force-new-cluster` that takes at
+/// most two seconds, so a member that is still leaderless must have started without the flag.
 const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long a recovery's surviving member may run without serving before it is assumed to lack `force-new-cluster`.
@@ -113,8 +113,9 @@ pub(in crate::plan) fn plan(
     }
 }
 
-/// Plans the next step of the quorum recovery in progress, if a member is configured with `force-new-cluster`. If that
-/// member has lost its data, the recovery is abandoned (`None`) once the status shows the user's approval as expired.
+/// Plans the next step of the quorum recovery in progress. Returns `None` if no member is configured with
+/// `force-new-cluster`. If that member has lost its data, the recovery is abandoned: this first waits until the status
+/// marks the user's approval as expired, and then returns `None`.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = force_new_cluster_member(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
@@ -184,8 +185,9 @@ fn restart_with_force_new_cluster(
     restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
 }
 
-/// Restarts a pod, other than the survivor's, that still runs a member of the old cluster. Such members could regain a
-/// majority and accept writes that would be lost. The new pod has no configuration until its member is added again.
+/// During a quorum recovery, restarts a pod that still runs one of the dropped members. Those members could otherwise
+/// regain a majority and accept writes that would later be lost. etcd cannot start in the new pod, which has no
+/// configuration file until its member is added again.
 fn restart_pre_recovery_member(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
@@ -196,7 +198,8 @@ fn restart_pre_recovery_member(observed: &Observed, survivor: u32) -> Option<Act
     restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
 }
 
-/// Waits until `status.recoveries` includes the quorum recovery in progress, which makes the user's approval unusable.
+/// Returns a reason to wait until the counter `status.recoveries` includes the quorum recovery in progress. Raising
+/// that counter uses up the user's approval, so that the approval cannot start a second recovery.
 pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = recovery_survivor(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
@@ -239,8 +242,9 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
 }
 
-/// Makes the kubelet refresh the surviving member's configuration file if its pod cannot be restarted. The mounted file
-/// still has `force-new-cluster`, so a container crash would remove the members that have joined since the recovery.
+/// After a quorum recovery, makes the kubelet refresh the surviving member's configuration file, if the pod cannot be
+/// restarted. Until the refresh, the mounted file still has `force-new-cluster`. If the container crashed, etcd would
+/// start with that flag again and remove the members that have joined since the recovery.
 pub(in crate::plan) fn refresh_survivor_config(
     desired: &Desired,
     observed: &Observed,
@@ -253,8 +257,8 @@ pub(in crate::plan) fn refresh_survivor_config(
     (is_pinned && !is_force_new_cluster_set(observed)).then_some(Task::RefreshConfig { pod, uid })
 }
 
-/// Returns an action that protects one more volume from deletion during a quorum recovery. The volumes of all members
-/// except `survivor` are protected, because they may hold writes that the survivor lacks.
+/// Returns an action that protects the next unprotected volume from deletion during a quorum recovery. Every member's
+/// volume except that of `survivor` is protected in turn, because it may hold writes that the survivor lacks.
 pub(in crate::plan) fn retain_other_volumes(
     desired: &Desired,
     observed: &Observed,
@@ -290,8 +294,9 @@ pub(in crate::plan) fn retain_deleted_volume(
     Some(retain_volume(*ordinal, claim))
 }
 
-/// Protects one more volume from deletion, among those of the members that a quorum recovery dropped. Only needed for a
-/// recovery begun by the first operator release, which did not protect them. Terminating PVCs are skipped.
+/// Protects the next volume of a member that a quorum recovery dropped, so that the volume is not deleted. Skips
+/// terminating PVCs. Needed only if the first operator release began the recovery, because later releases protect these
+/// volumes beforehand.
 pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
@@ -310,8 +315,9 @@ pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action 
     Action::KeepVolume { ordinal, uid: claim.uid.clone(), volume }
 }
 
-/// Returns the members' configuration files for pods that are recreated during an outage. Each file loses its bootstrap
-/// flags and gets the desired settings. Missing, invalid and `force-new-cluster` files are rebuilt from the status.
+/// Returns the members' configuration files during an outage, for use by any pod that is recreated. In existing files,
+/// the bootstrap flags are removed and the desired settings are applied. A file is rebuilt from the status instead if
+/// it is missing, is invalid or sets `force-new-cluster`.
 fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();
     files.retain(|name, file| {

@@ -1,8 +1,8 @@
 //! Aborts an in-place restore whose first member does not start, and returns to the cluster's previous data.
 //!
 //! Invariants: a restore is aborted only at the user's request, and only while the restored member is not running. The
-//! old members start only after the restored member's pod is gone and the status records the abort. Checking the pod
-//! alone is not enough, because a stale cache may not show a pod that was just created.
+//! old members start only after the restored member's pod is gone and the status records the abort. Both are required,
+//! because a stale cache can make a pod that was just created appear to be gone.
 
 use crate::{
     api::{RestorePhase, legacy_messages},

@@ -1,9 +1,10 @@
 //! Plans an in-place restore, which stops the members and replaces their data with a backup (written by [`restore`]).
 //!
-//! Invariants: no member stops until the backup is known to be usable and the current data is backed up. Until the
-//! restored member serves, the old data stays on the volumes, and removing the `restore` annotation restarts the old
-//! cluster. If the user skips backing up the old data, it is kept permanently. The restored cluster has new IDs, so old
-//! members cannot rejoin it.
+//! Invariants:
+//! - No member stops until the backup is known to be usable and the current data is backed up.
+//! - The old data stays on the volumes until the restored member serves. Until then, removing the `restore` annotation
+//!   restarts the old cluster. If the user chose not to back up the old data, that data stays on the volumes for good.
+//! - The restored cluster has new IDs, so old members cannot rejoin it.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -106,8 +107,8 @@ fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
         && !observed.membership.is_quorum_confirmed()
 }
 
-/// Stops all members for an in-place restore. If this is a retry after the restored member failed to start, also
-/// reverts the configuration files to the old cluster's, so that the user can still cancel the restore.
+/// Stops all members for an in-place restore. On a retry, after the restored member failed to start, also puts back the
+/// old cluster's configuration files. With those files in place, the user can still cancel the restore.
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     let is_retry = awaits_restored_member(desired, observed);
     let config = Some(recover::config_from_status(desired, observed))
@@ -115,8 +116,8 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
 }
 
-/// Returns [`Precondition::MayStop`] (no PVC is being deleted) if `plan` stops a cluster with quorum for a restore. The
-/// executor checks this with the API server, because the operator's cache may not show a PVC deletion yet.
+/// Returns [`Precondition::MayStop`] if `plan` stops a cluster that has quorum in order to restore it. The precondition
+/// asks the API server to confirm that no PVC is being deleted, because the cache may not show that yet.
 pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
@@ -163,8 +164,9 @@ pub(in crate::plan) fn ready_restore_source<'a>(
     (is_for_this && may).then_some(source)
 }
 
-/// Returns the reason, if any, why the in-place restore cannot proceed. Checks that matter only before stopping the
-/// members, such as for fenced members, are skipped afterwards: failing them would needlessly restart the cluster.
+/// Returns why the in-place restore cannot proceed, if anything blocks it. Some checks, such as the one for fenced
+/// members, matter only before the members are stopped. They are skipped once the members have stopped, because a
+/// failure would then restart the old cluster for no reason.
 fn restore_blocked_reason(
     desired: &Desired,
     observed: &Observed,
@@ -250,8 +252,9 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Returns a message that names a pod whose deletion the restore is waiting for. Terminating pods may be stuck on a
-/// lost node, so they are ignored once they cannot form a quorum. Pod 0 is never ignored: the restore needs its volume.
+/// Returns a message that names a pod that must be gone before the restore can continue. A terminating pod may be stuck
+/// on a lost node, so the restore stops waiting for such pods once too few are left to form a quorum. Pod 0 is the
+/// exception: the restore needs its volume, and always waits for it.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum_size(voters.count());

@@ -1,7 +1,9 @@
-//! Handles the restored member losing its data during an in-place restore, before the status has the new cluster ID.
+//! Handles data loss late in an in-place restore: the restored member loses its data before the status records the new
+//! cluster ID.
 //!
-//! The member may already have accepted writes while the operator was down, and repeating the restore would silently
-//! undo them. The user must therefore send a new request, which names the pod's creation time so that it works once.
+//! The restore is not repeated automatically. The member may have accepted writes while the operator was down, and a
+//! second restore would silently undo them. Instead, the user must send a new request. That request contains the pod's
+//! creation time, so it is valid for only one retry.
 
 use jiff::Timestamp;
 
@@ -104,8 +106,9 @@ fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == retry_request_time(observed, pod)
 }
 
-/// Returns the timestamp that the user must put in a request to retry the restore. This is the pod's creation time, but
-/// never before the current outage began: with clock skew, the request would seem to belong to an earlier outage.
+/// Returns the timestamp that the user must put in a request to retry the restore: the later of the pod's creation time
+/// and the start of the current outage. Clock skew can put the creation time before the outage, and a request with that
+/// time would seem to belong to an earlier outage.
 fn retry_request_time(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -50,8 +50,8 @@ const WAL_BYTES: i128 = 128 << 20;
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Plans the restore onto the first member's volume, and then records the cluster ID. After that, the member starts as
-/// in a normal bootstrap.
+/// Plans the next step of a restore: write the backup to the first member's volume, then record the cluster ID in the
+/// status. After that, the member starts as in a normal bootstrap.
 pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let view = observed.restore.as_ref();
     let pod = view.and_then(|view| view.pod.as_ref());
@@ -80,8 +80,9 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
 }
 
-/// Records the ID of a cluster created from a backup, after the data is restored and before any member starts. If the
-/// volume is lost later, the ID keeps the operator from restoring again, which would silently drop acknowledged writes.
+/// Records the ID of a cluster created from a backup, after the data is restored and before any member starts. Once the
+/// ID is recorded, the operator does not repeat the restore, even if the volume is lost. A second restore would
+/// silently drop the writes acknowledged since the first.
 fn record_restored_cluster(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let backup =
         bootstrap::restored_backup_name(observed).filter(|it| *it != DISCARDED_RESTORE_MARKER)?;
@@ -201,8 +202,8 @@ fn retry_delay(observed: &Observed, finished: Option<Timestamp>) -> SignedDurati
 /// How long a restore pod may keep terminating after its grace period before its node is reported as unreachable.
 const POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// Returns a plan that reports a restore pod stuck terminating on an unreachable node. It blocks the volume until it is
-/// gone.
+/// Returns a plan that tells the user that the restore pod is stuck terminating on an unreachable node. The restore
+/// cannot continue, because that pod holds the volume. Returns `None` if the pod is not stuck.
 fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
     let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
     let node = pod.node.as_ref().filter(|_| late)?;

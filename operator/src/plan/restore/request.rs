@@ -23,8 +23,8 @@ const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// retried for an hour. The limit also applies while the cluster is paused.
 const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
-/// A restore request can name the start time of the outage that it is for. This is how far that time may differ from
-/// the one in the status, because the operator may suggest the request before the status records the outage.
+/// How far the outage start time in a restore request may differ from the one in the status. The two can differ because
+/// the operator may suggest the request to the user before the status records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 pub(crate) fn current_restore_request_status(observed: &Observed) -> Option<&RestoreStatus> {

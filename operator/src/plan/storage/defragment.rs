@@ -24,8 +24,8 @@ use crate::{
 /// pay off.
 const MIN_RECLAIMABLE_BYTES: i64 = 100 << 20;
 const MIN_RECLAIMABLE_PERCENT: i64 = 45;
-/// A database that has reached this percentage of its quota is defragmented even for a smaller gain, because etcd
-/// counts free pages against the quota.
+/// The percentage of the quota from which a database counts as nearly full. Such a database is defragmented even if
+/// that frees less space than usually required, because etcd counts free pages against the quota.
 const NEAR_QUOTA_PERCENT: i64 = 80;
 const NEAR_QUOTA_RECLAIMABLE_PERCENT: i64 = 10;
 /// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
@@ -117,8 +117,8 @@ fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberStatusR
         && has_room_to_defragment(observed, ordinal, (size, in_use))
 }
 
-/// Whether the volume can hold both the old and the defragmented database. An unknown capacity counts as enough. Data
-/// kept by an in-place restore is assumed to be as large as the current database.
+/// Whether the volume can hold both the old and the defragmented database. True if the capacity is unknown. If an
+/// in-place restore left the previous data on the volume, that data is assumed to take another `size` bytes.
 fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bool {
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);
@@ -127,8 +127,8 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
     capacity.is_none_or(|capacity| i128::from(bytes) < capacity)
 }
 
-/// Returns the member ID in a `NOSPACE` alarm that is still raised although every database fits the quota. Returns
-/// `None` while a member is unreachable, because its database may be full.
+/// Finds a `NOSPACE` alarm that is still raised although every database now fits the quota, and returns the alarm's
+/// member ID. Returns `None` while any member is unreachable, because that member's database may be full.
 fn stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
     let (observed, quota) = (cluster.observed, cluster.desired.options.effective_quota_bytes());
     let mut reports = observed.reports.values().flatten();

@@ -1,7 +1,7 @@
 //! Prepares a downgrade to an earlier minor release of etcd. The restarts themselves are an ordinary rollout.
 //!
-//! Invariants: etcd does not start on a database of a later release, so no member is restarted before every database is
-//! converted (etcd documentation, "Downgrading etcd clusters").
+//! Invariants: no member is restarted until every database is converted to the earlier release's format, because etcd
+//! does not start on a database of a later release (etcd documentation, "Downgrading etcd clusters").
 
 use jiff::Timestamp;
 
@@ -56,9 +56,11 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     })
 }
 
-/// Whether every database has been converted to the older etcd release's format, so that the downgrade's restarts can
-/// proceed. Before the pod template changes to that release, every member must also respond. Afterwards, unresponsive
-/// members are assumed to be restarting, which in a cluster of one or two members also interrupts quorum.
+/// Whether the restarts of a downgrade can proceed: every database must be converted to the older release's format.
+///
+/// Until the pod template switches to the older release, every member must also respond. After the switch, an
+/// unresponsive member is assumed to be restarting. Quorum is not required then either, because a restart interrupts it
+/// in a cluster of one or two members.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {

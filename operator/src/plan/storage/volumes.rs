@@ -38,8 +38,8 @@ pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> b
     claims.any(|claim| claim.capacity.as_ref().is_some_and(is_small))
 }
 
-/// Reports a spec that changes the StorageClass or shrinks the volumes. The API server accepts such a spec: see
-/// [`crate::api`].
+/// Reports a spec edit that changes the StorageClass or shrinks the volumes. The operator has to reject such an edit
+/// itself, because the CRD schema is permissive and the API server accepts the edit (see [`crate::api`]).
 pub(in crate::plan) fn reject_unsupported_storage_edit(
     desired: &Desired,
     observed: &Observed,
