@@ -1,7 +1,7 @@
-//! Runs two replicas of this repository's operator, which elect a leader through a Lease.
+//! Runs two replicas of this repository's operator. The replicas elect a leader through a Lease.
 //!
-//! A killed replica restarts under a new Lease holder identity, like a replaced pod. If the killed replica was the
-//! leader, neither replica acts until its Lease expires.
+//! A killed replica restarts with a new identity, like a replaced pod. A killed leader therefore does not get its Lease
+//! back, and neither replica acts until that Lease expires.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The `serve` world: simulated Kubernetes and etcd in real time, for an operator that runs as a separate process.
+//! The `serve` run mode: simulated Kubernetes and etcd run in real time, and the operator runs as a separate process.
 //!
 //! Runs are not deterministic: the seed fixes the simulator's random choices, but not the operator's timing.
 

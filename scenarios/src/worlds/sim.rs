@@ -1,6 +1,6 @@
-//! The `sim` world: simulated Kubernetes and etcd in virtual time, with one simulation per run.
+//! The `sim` run mode: runs each scenario in its own simulation of Kubernetes and etcd, in simulated time.
 //!
-//! Invariants: the same scenario, seed and build produce the same trace.
+//! Invariants: with the same build, the same scenario and seed always produce the same sequence of events.
 
 use chaos::{
     mutants::BugMechanism,

@@ -1,8 +1,8 @@
-//! Implements [`World`] on the simulated Kubernetes. The `sim`, `serve` and `process` run modes all use this module, so
-//! it works in both simulated and real time.
+//! Implements [`World`], the environment that a scenario runs in, on the simulated Kubernetes. The `sim`, `serve` and
+//! `process` run modes share this module, so it must work in both simulated and real time.
 //!
-//! Invariants: the simulated user and the operator run on separate hosts, and only the operator's calls are counted. A
-//! killed operator restarts automatically. Ending a fault undoes the fault's changes.
+//! Invariants: the operator and the simulated user run on separate hosts. Call statistics include only the operator's
+//! calls. A killed operator restarts automatically. Ending a fault undoes the fault's changes.
 
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 

@@ -1,7 +1,7 @@
-//! Injects faults into pods, whether they are simulated or real etcd processes.
+//! Injects faults into pods. A pod may run a simulated etcd member or a real etcd process.
 //!
-//! Invariants: Kubernetes and the operator are not notified and must detect a fault themselves. A fault on a deleted
-//! pod has no effect.
+//! Invariants: Kubernetes and the operator are not told about a fault, and must detect it themselves. Injecting a fault
+//! into a deleted pod has no effect.
 
 use std::time::Duration;
 

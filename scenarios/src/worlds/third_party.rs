@@ -1,6 +1,6 @@
 //! Installs a third-party operator's CRDs in simulated Kubernetes, starts the operator, and waits until it is running.
 //!
-//! If it does not start, the error includes its output and no scenario runs.
+//! If the operator fails to start, no scenario runs, and the error includes the operator's output.
 
 use std::{path::Path, sync::Arc, time::Duration};
 

@@ -1,7 +1,7 @@
-//! Creates a member's data directory, rebuilds the state from an existing one, and implements `--force-new-cluster`.
-//! See [`super::startup`] for the startup sequence.
+//! Creates a member's data directory, or replays an existing directory's Raft log to rebuild the member's state. Also
+//! implements `--force-new-cluster`. See [`super::startup`] for the startup sequence.
 //!
-//! Invariants: a rebuilt state includes exactly the entries up to the log's commit index.
+//! Invariants: a replay applies every entry up to the log's commit index, and no later entry.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +32,8 @@ pub(super) fn initial_members(cluster: &BTreeMap<String, Vec<Url>>, token: &str)
     members
 }
 
-/// Creates the data directory for a member of a new cluster. Its log starts with a committed entry that adds each
-/// member.
+/// Creates the data directory for an initial member of a new cluster. The Raft log starts with one committed "add
+/// member" entry for each of `members`.
 pub(super) fn found(member_id: u64, members: &[PbMember]) -> DataDir {
     let cluster = identity::cluster_id(members.iter().map(|member| member.id));
     let changes = members.iter().map(|member| Change::Add(member.clone()));
@@ -47,8 +47,8 @@ pub(super) fn found(member_id: u64, members: &[PbMember]) -> DataDir {
     DataDir { identity, log, synced_commit: commit, ..DataDir::default() }
 }
 
-/// Creates the data directory for a member that joins an existing cluster. The log starts empty, so the URLs of `peers`
-/// are stored separately. The member needs them to receive the log from those peers.
+/// Creates the data directory for a member that joins an existing cluster. The member must contact `peers` to receive
+/// the Raft log, but its own log is empty and lists no members. The peers' URLs are therefore stored outside the log.
 pub(super) fn join(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
     let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(DataDirIdentity { member: member_id, cluster });

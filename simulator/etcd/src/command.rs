@@ -1,6 +1,7 @@
-//! The encoding of Raft entries and snapshots, which reuses etcd's request messages.
+//! The encoding of Raft entries and snapshots. It reuses etcd's protobuf request messages.
 //!
-//! Invariants: every entry carries its request ID, so that the proposer can respond to the client.
+//! Invariants: every entry carries the ID of the request that caused it. The member that proposed the entry uses this
+//! ID to find the waiting client.
 
 use etcd_client::proto::{
     PbAlarmRequest, PbCompactionRequest, PbDeleteRequest, PbKeyValue, PbLeaseGrantRequest,

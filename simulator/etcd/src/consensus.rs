@@ -142,8 +142,9 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Fails if the leader's heartbeat `message` commits entries that this member's log has lost. etcd panics in that
-    /// case. So does raft-rs, which would end the whole simulation, so this check must come first.
+    /// Fails if `message` is a heartbeat whose commit index is beyond the end of this member's log, which means that
+    /// the member has lost entries. etcd panics in that case, and so does raft-rs. Call this before passing `message`
+    /// to raft-rs, because a real panic would end the whole simulation.
     fn check_for_lost_log(&self, message: &Message) -> Result<(), RaftPanic> {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
@@ -301,8 +302,8 @@ impl RaftNode {
         self.node.raft.prs().get(member).map(|progress| progress.matched)
     }
 
-    /// Derives the randomized election timeout from the seed, because raft-rs's own choice is not reproducible. Call
-    /// this before the next tick.
+    /// Replaces the election timeout that raft-rs picked at random with one derived from the seed, so that runs are
+    /// reproducible. Call this after any operation in which raft-rs may pick a new timeout, before the next tick.
     fn set_seeded_election_timeout(&mut self) {
         let election = self.node.raft.election_timeout();
         let spread =

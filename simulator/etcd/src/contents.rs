@@ -1,6 +1,6 @@
-//! Read-only inspection of the etcd data on a disk, without starting a member.
+//! Inspects the etcd data on a disk, without changing the data or starting a member.
 //!
-//! Invariants: a corrupt data directory counts as having no data.
+//! Invariants: a corrupt data directory is treated as if it were empty.
 
 use raft::{GetEntriesContext, Storage};
 
@@ -29,8 +29,8 @@ pub struct LogEntryId {
 }
 
 impl DataDirSummary {
-    /// Whether this log has a committed entry from an elected leader. If not, the data directory holds only the initial
-    /// member list or a restored snapshot.
+    /// Whether this member's cluster has ever had a leader, judging by the committed entries in the Raft log. If
+    /// `false`, the data directory holds only the initial member list or a restored snapshot.
     #[must_use]
     pub fn has_had_leader(&self) -> bool {
         self.committed.term > 1

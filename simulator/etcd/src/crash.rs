@@ -1,7 +1,7 @@
-//! The output of etcd panics (log line, message and goroutine stack), as an operator sees it in a container's log.
+//! Builds the text that a panicking etcd writes to its container log: a log line, a message and a goroutine stack.
 //!
-//! The templates in `crash/` were recorded from etcd 3.5.21 and 3.6.16. Only the version, time, path, message and
-//! addresses are filled in.
+//! The text comes from templates in `crash/`, which were recorded from etcd 3.5.21 and 3.6.16. This module only fills
+//! in the version, time, path, message and addresses.
 
 use std::fmt;
 

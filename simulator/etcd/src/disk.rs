@@ -40,8 +40,8 @@ pub(super) struct DataDir {
     /// The member and cluster IDs in the write-ahead log, or `None` if there is no log yet.
     pub(super) identity: Option<DataDirIdentity>,
     pub(super) log: RaftLog,
-    /// The last commit index that was flushed to disk. etcd does not fsync when only the commit index changes, so a
-    /// killed process can restart from this older index.
+    /// The last commit index that was flushed to disk. It can lag behind the real commit index, because etcd does not
+    /// fsync when only the commit index changes. A killed process then restarts from this older index.
     pub(super) synced_commit: u64,
     /// The other members' peer URLs by member ID, as fetched from the cluster when this member joined.
     pub(super) remotes: BTreeMap<u64, Vec<String>>,
@@ -160,8 +160,8 @@ impl Disk {
         Self::from_contents(content.dirs.clone(), content.files.fork(), self.folder.clone())
     }
 
-    /// Replaces all content with that of an earlier [`Disk::duplicate`], as restoring a volume
-    /// snapshot does. Stop the process that uses the disk first.
+    /// Rolls this disk back to `snapshot`, a copy made earlier with [`Disk::duplicate`]. This simulates restoring a
+    /// volume snapshot. Before calling this, stop the process that uses the disk.
     pub fn roll_back_to(&self, snapshot: &Self) {
         let (mut dirs, files) = {
             let snapshot = snapshot.inner.lock();
@@ -177,8 +177,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// Returns a copy of this disk in which silent database corruption (bit flips) is undone. If there is no such
-    /// corruption, returns a handle to the same disk instead of a copy.
+    /// Returns this disk without its simulated bit flips (silent database corruption). If the disk has bit flips, the
+    /// result is a repaired copy. Otherwise the result is another handle to the same disk.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {
@@ -210,8 +210,8 @@ pub(super) struct Dir {
 }
 
 impl Dir {
-    /// Returns the data directory at the absolute `path`, on the disk whose mount path is the longest prefix of `path`.
-    /// `disks` is keyed by mount path. If no mount path matches, uses a new, empty disk.
+    /// Finds the data directory at the absolute `path`. `disks` maps mount paths to disks. If several mounts contain
+    /// `path`, the innermost mount is used. If no mount contains `path`, the directory is on a new, empty disk.
     pub(super) fn locate(disks: &BTreeMap<String, Disk>, path: &str) -> Self {
         let inside = |mount: &str| {
             let rest = path.strip_prefix(mount.trim_end_matches('/'))?;

@@ -100,8 +100,8 @@ async fn join_existing(
     Ok(join(own, cluster_id, &existing))
 }
 
-/// Maps each name in `--initial-cluster` to the ID of the `existing` member that has the same peer URLs. URLs count as
-/// the same if they are equal or resolve to the same addresses.
+/// Finds the member ID for each name in `--initial-cluster`, by looking for the member in `existing` with the same peer
+/// URLs. Two URLs also match if they resolve to the same address.
 async fn member_ids_by_name(
     process: &Process,
     existing: &[PbMember],

@@ -2,8 +2,9 @@
 
 use sha1::{Digest, Sha1};
 
-/// Computes a member ID. For an initial member, `token` is the cluster token and `added_at` is `None`. For a
-/// `member add`, `token` is empty and `added_at` is the Unix time in seconds.
+/// Computes a member ID as etcd does.
+/// - For an initial member of a cluster, pass the cluster token as `token`, and `None` as `added_at`.
+/// - For a member added by `member add`, pass an empty `token`, and the Unix time in seconds as `added_at`.
 #[must_use]
 pub fn member_id(peer_urls: &[String], token: &str, added_at: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();

@@ -81,8 +81,8 @@ pub struct LaunchOptions {
 }
 
 impl LaunchOptions {
-    /// Returns the host of the first `--listen-client-urls` entry, with `localhost` as `127.0.0.1`, or `None` if the
-    /// configuration is invalid.
+    /// Returns the host of the first `--listen-client-urls` entry. `localhost` is returned as `127.0.0.1`. Returns
+    /// `None` if the configuration is invalid.
     #[must_use]
     pub fn client_listen_host(&self) -> Option<String> {
         let config = Config::read(&self.argv, &self.env, &self.files, self.version).ok()?;

@@ -69,11 +69,11 @@ impl ProcessHandle {
         self.shared.log_lines()
     }
 
-    /// Grows the cluster's database to `bytes` with synthetic data, which takes simulated disk space and transfer time
-    /// but no real memory. Also compacts the Raft log, so new members need a snapshot. Returns `false` if this member
-    /// is not serving or has no leader.
+    /// Pads the cluster's database with synthetic data until its size is `bytes`. The padding takes simulated disk
+    /// space and transfer time, but no real memory. Also compacts the Raft log, so that new members must fetch a
+    /// snapshot. Returns `false` if this member is not serving or has no leader.
     ///
-    /// Passing 0 removes the synthetic data. The database file then shrinks only on defragmentation.
+    /// Passing 0 removes the padding, but the database file keeps its size until it is defragmented.
     #[must_use]
     pub fn grow_database(&self, bytes: u64) -> bool {
         let grow = Op::Grow(i64::try_from(bytes).unwrap_or(i64::MAX));
@@ -81,8 +81,8 @@ impl ProcessHandle {
         server.with_member_mut(|member, _| member.propose(grow).is_some())
     }
 
-    /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false` if it is not
-    /// serving.
+    /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false`, and changes
+    /// nothing, if the member is not serving clients.
     #[must_use]
     pub fn flip_database_bit(&self) -> bool {
         self.server()
@@ -103,8 +103,8 @@ impl ProcessHandle {
         Some(self.server()?.with_member(StatusSnapshot::from_member))
     }
 
-    /// Returns the HTTP status that a GET of `path` on `port` would return now, without simulating a request. Returns
-    /// `None` if `port` is not a metrics port, or if the answer is not immediate (for example, a linearizable read).
+    /// Predicts the HTTP status of a GET for `path` on `port`, without sending a request. Returns `None` if `port` is
+    /// not a metrics port. Also returns `None` if the request might have to wait, for example for a linearizable read.
     #[must_use]
     pub fn predict_http_status(&self, port: u16, path: &str) -> Option<u16> {
         let server = self.server()?;
@@ -135,8 +135,8 @@ struct SharedProcessState {
     /// Current contents of mounted ConfigMap and Secret files, by absolute path.
     files: Mutex<BTreeMap<String, Vec<u8>>>,
     first_files: BTreeMap<String, Vec<u8>>,
-    /// The server, set once it serves clients. The reference is weak, so that killing the simulated host drops the
-    /// server even while a handle to the process exists.
+    /// The member's server. Unset until the member starts serving clients. The reference is weak because a handle to
+    /// the process can outlive the simulated host, and killing the host must still drop the server.
     server: OnceLock<Weak<Server>>,
 }
 

@@ -58,8 +58,8 @@ impl RaftLog {
         self.snapshot = snapshot;
     }
 
-    /// Stores `snapshot` and discards the log entries that it covers, but keeps the last `catch_up` of them for slow
-    /// followers. The entry at index 1 is never kept, as in `compactRaftLog` in etcd's `server.go`.
+    /// Stores `snapshot` and discards the log entries that it covers. The last `catch_up` covered entries are kept for
+    /// slow followers, except that entry 1 is always discarded (as in `compactRaftLog` in etcd's `server.go`).
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
         let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
         self.snapshot = snapshot;

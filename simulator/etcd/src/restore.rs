@@ -1,7 +1,7 @@
-//! Simulates `etcdutl snapshot restore`, which creates a data dir from a snapshot.
+//! Simulates `etcdutl snapshot restore`, which creates a data directory from a snapshot.
 //!
-//! Invariants: the member and cluster IDs are derived as at bootstrap, and the old ones are discarded; a non-empty data
-//! dir is rejected.
+//! Invariants: the restored member gets a new member ID and cluster ID, computed as for a new cluster. The restore
+//! fails if the data directory is not empty.
 
 use std::collections::BTreeMap;
 

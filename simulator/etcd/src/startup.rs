@@ -39,8 +39,8 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 enum StartupError {
     /// Any other startup error. The member logs this message as fatal and exits with code 1.
     Refused(String),
-    /// The member's release is older than the cluster version, which this variant holds. The member exits with the
-    /// error "invalid downgrade".
+    /// The cluster version is newer than this member's etcd release, so the member exits with the error "invalid
+    /// downgrade". The value is the cluster version.
     LeftBehind(Version),
     Crashed(EtcdPanic),
     /// The member joined the cluster, but its client listener failed.
@@ -169,8 +169,8 @@ async fn start_server(
 
 type BoundListener = (Url, Box<dyn Listener>);
 
-/// Binds the ports of `urls`. A simulated host has one interface, which also serves `localhost`, so URLs with the same
-/// port share a listener.
+/// Opens one listener for each distinct port in `urls`. The host names in the URLs make no difference, because a
+/// simulated host has a single network interface, which also serves `localhost`.
 async fn bind_listeners(
     process: &Process,
     urls: &[Url],

@@ -44,9 +44,9 @@ pub(super) struct ReplicatedState {
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// Whether the cluster version has been lowered since the last snapshot. If so, the member takes a snapshot,
-    /// because the older release treats log entries differently. Replaying the downgrade's log entry also sets this
-    /// flag (`ClusterVersionSet` in etcd's `apply.go`).
+    /// Whether the cluster version has been lowered since the last snapshot. Set whenever the log entry that lowers the
+    /// version is applied, even in a replay (`ClusterVersionSet` in etcd's `apply.go`). The flag makes the member take
+    /// a snapshot, so that the older release need not replay log entries that it would treat differently.
     pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,
@@ -206,8 +206,8 @@ impl ReplicatedState {
         keys.try_for_each(|key| self.auth.check_read(caller, &key, &[]))
     }
 
-    /// Returns a response header with the store's current revision. Called right after a write is applied, because
-    /// later writes may raise the revision before the response is sent.
+    /// Returns a response header with the store's current revision. Call this right after applying a write, so that the
+    /// header has that write's revision. By the time the response is sent, other writes may have raised the revision.
     fn header_at_current_revision(&self) -> Option<PbResponseHeader> {
         Some(PbResponseHeader { revision: self.store.revision(), ..PbResponseHeader::default() })
     }

@@ -1,7 +1,7 @@
-//! Reads a member's status directly, without an RPC, so that invariant checks can observe a cluster.
+//! Reads a member's status straight from memory, without an RPC, so that the harness can check a running cluster.
 //!
 //! Invariants: reading has no side effects and takes no simulated time. Only members that serve clients have a status.
-//! Network reachability is not considered.
+//! A member's status can be read even if the member is cut off from the network.
 
 use super::member::Member;
 

@@ -1,6 +1,7 @@
-//! Compares two URL lists as etcd does: first as text and, only if they differ, again after resolving host names.
+//! Checks whether two URL lists are equal, as etcd does. The lists are first compared as text. If the text differs,
+//! host names are resolved to addresses and the lists are compared again.
 //!
-//! A failed DNS lookup is retried every second until the deadline.
+//! A failed DNS lookup is retried every second until the caller's deadline.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! etcd versions, and the differences between them that an operator can observe.
+//! etcd versions, and the differences in behaviour that an operator can observe between them.
 //!
-//! Invariants: every version-dependent behaviour is a field of [`Quirks`]; no other code branches on the release.
+//! Invariants: each such difference is a field of [`Quirks`]. No other code branches on the etcd release.
 
 use std::{fmt, str::FromStr};
 
@@ -104,8 +104,8 @@ pub enum CorruptionAttribution {
 /// Behaviour that differs between etcd releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
-    /// Whether adding a member requires that all voters have been connected for 5 s. In later releases, it is enough
-    /// that the connected voters are a quorum of the enlarged cluster (etcd pull requests 21667 and 21669).
+    /// Whether `member add` requires that every voter has been connected for 5 s. Later releases require only enough
+    /// connected voters to form a quorum once the new member is counted (etcd pull requests 21667 and 21669).
     pub add_needs_every_voter: bool,
     /// Whether this release has etcd bug 21694: after `member update`, the member list shows a learner as a voter,
     /// although Raft still treats it as a learner.
@@ -121,29 +121,29 @@ pub struct Quirks {
     /// gets client traffic.
     pub learners_are_unready: bool,
     pub health_has_reason: bool,
-    /// Whether a joining member gives up after 7 s when it asks a peer for its version. Older releases wait until the
-    /// connection closes.
+    /// Whether a joining member applies a timeout (7 s) when it asks a peer for the peer's version. Older releases have
+    /// no timeout, and wait for the reply until the connection closes.
     pub version_probe_is_bounded: bool,
     /// Whether a failed start logs `bootstrap failed`. If not, it logs `failed to start etcd`.
     pub names_the_bootstrap: bool,
     /// Whether Maintenance responses include the storage version, the quota and the hash revision.
     pub tells_storage: bool,
-    /// Whether etcd applies stricter checks when auth is enabled: callers must log in to read members, status, alarms
-    /// and leases, and need the root role to compact.
+    /// Whether this release has stricter permission checks when auth is enabled. Reading members, status, alarms or
+    /// leases then requires a login. Compacting or changing alarms requires the root role.
     pub asks_who_looks: bool,
     /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,
-    /// Whether `--max-request-bytes` also limits the request by which a starting member publishes its name and URLs.
-    /// With too low a limit, the member then never serves clients (`publishV3` in etcd's `server.go`).
+    /// Whether `--max-request-bytes` also applies to the internal request that publishes a starting member's name and
+    /// URLs. If that request exceeds the limit, the member never serves clients (`publishV3` in etcd's `server.go`).
     pub limits_own_requests: bool,
-    /// Whether `auto-compaction-mode` lacks a default in a configuration file (etcd issue 14894). If the mode is then
-    /// omitted, a retention such as `1h` is rejected, and a plain number disables compaction.
+    /// Whether `auto-compaction-mode` has no default when etcd reads a configuration file (etcd issue 14894). In a file
+    /// without a mode, a retention such as `1h` is then rejected, and a retention without a unit disables compaction.
     pub files_have_no_compaction_mode: bool,
-    /// Whether etcd reads the storage version in its database to detect data written by a newer minor release. Older
-    /// releases detect this from the cluster version in the Raft log.
+    /// Whether etcd detects data from a newer minor release by reading the storage version in its database. Releases
+    /// without this check use the cluster version in the Raft log instead.
     pub knows_the_version_of_its_storage: bool,
-    /// Whether a member ignores ReadIndex responses from a leader that is missing from its own member list, which
-    /// blocks its linearizable reads (`IsResponseMsg` in raft's `util.go`).
+    /// Whether a member accepts ReadIndex responses only from a leader in its member list. If so, linearizable reads
+    /// block until the member learns that the leader has joined (`IsResponseMsg` in raft's `util.go`).
     pub reads_need_a_listed_leader: bool,
     /// Whitespace in the alarm text of a `Status` response: (between `memberID:..` and `alarm:..`, at the end).
     pub blanks_around_alarms: (&'static str, &'static str),
@@ -151,8 +151,8 @@ pub struct Quirks {
     pub names_the_corrupt: CorruptionAttribution,
     /// Default of `--snapshot-count`.
     pub snapshot_count: u64,
-    /// A member first compacts its Raft log after applying this many entries. From then on, new members may need a
-    /// snapshot (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
+    /// The number of applied entries after which a member compacts its Raft log for the first time. A member that joins
+    /// later may need a snapshot to catch up (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
     pub first_compaction: u64,
 }
 

@@ -1,6 +1,7 @@
-//! etcd's auth store: users, roles and permissions, following `server/auth` and `apply_auth.go`.
+//! etcd's auth store: users, roles and permissions. Based on `server/auth` and `apply_auth.go` in etcd.
 //!
-//! Invariants: a request is rejected if the auth store changes between authenticating the request and applying it.
+//! Invariants: a request is first authenticated, and applied later. If the auth store changes in between, the request
+//! is rejected.
 
 mod failure;
 mod ranges;
@@ -24,7 +25,8 @@ const ROOT_USER_AND_ROLE_NAME: &str = "root";
 const PERMISSION_READ: i32 = 0;
 const PERMISSION_WRITE: i32 = 1;
 
-/// The sender of a request: its user name, and the auth store's revision when it was authenticated (0 if it was not).
+/// Identifies the sender of a request. `revision` is the revision that the auth store had when the sender was
+/// authenticated, or 0 for an unauthenticated sender.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct AuthInfo {
     #[prost(string, tag = "1")]

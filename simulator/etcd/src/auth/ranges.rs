@@ -1,6 +1,7 @@
 //! Checks whether a set of permissions covers a key range.
 //!
-//! As in etcd's requests, an empty `range_end` means a single key, and a zero byte means all following keys.
+//! Ranges are written as in etcd's requests. An empty `range_end` selects only `key`. A `range_end` of a single zero
+//! byte selects `key` and all keys after it.
 
 use super::Permission;
 

@@ -110,8 +110,8 @@ impl Refused {
 }
 
 impl Config {
-    /// Reads the configuration with etcd's precedence: a configuration file overrides everything, and otherwise flags
-    /// override environment variables.
+    /// Reads the configuration with etcd's precedence. If a configuration file is given, flags and environment
+    /// variables are ignored. Without a file, flags override environment variables.
     pub(super) fn read(
         argv: &[String],
         environment: &BTreeMap<String, String>,
@@ -324,8 +324,8 @@ impl FlagValues {
             || self.get_bool("experimental-compact-hash-check-enabled", false)
     }
 
-    /// Returns the duration that `--NAME` or `--experimental-NAME` sets, if it is positive. Configuration files give
-    /// durations in nanoseconds.
+    /// Returns the value of the duration flag `--{name}`, or else of `--experimental-{name}`. Returns `None` if the
+    /// value is missing, invalid or zero. A plain number means nanoseconds, as in configuration files.
     fn get_duration(&self, name: &str) -> Option<Duration> {
         let experimental = || self.values.get(&format!("experimental-{name}"));
         let text = self.values.get(name).or_else(experimental)?;

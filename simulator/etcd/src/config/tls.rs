@@ -48,8 +48,8 @@ impl FlagValues {
     }
 }
 
-/// Converts a `*-transport-security` section of the configuration file to flag values. Peer options get the prefix
-/// `peer-`.
+/// Converts the configuration file's section `{port}-transport-security` to the equivalent command-line flags. If
+/// `port` is `"peer"`, each flag name gets the prefix `peer-`.
 pub(super) fn tls_section_to_flags(
     port: &str,
     section: &Value,

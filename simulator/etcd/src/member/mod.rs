@@ -50,8 +50,8 @@ pub(super) struct Member {
     /// The commit index up to which the log was replayed at startup. Becomes `None` once a later entry is applied.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// Whether [`Op::Grow`] has added synthetic test data since the last snapshot. That data is not in the Raft log, so
-    /// this flag forces a new snapshot.
+    /// Whether [`Op::Grow`] has padded the database with synthetic data since the last snapshot. If so, the member must
+    /// take a new snapshot, because the Raft log does not contain the padding.
     has_grown: bool,
     allocated: i64,
     format: Option<Version>,
@@ -220,8 +220,8 @@ impl Member {
 
     /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
     ///
-    /// After a restart, and until the member reaches a quorum, the committed gauge is 0 and the applied gauge is the
-    /// commit index found in the log at startup. The database may be ahead of that index.
+    /// Both gauges are stale from a restart until the member reaches a quorum. The committed gauge is then 0. The
+    /// applied gauge is the commit index that the log held at startup, even if the database contains later entries.
     pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)

@@ -1,6 +1,7 @@
-//! Linearizable reads, using Raft's ReadIndex: get the commit index from the leader, then wait until it is applied.
+//! Linearizable reads, using Raft's ReadIndex. The member asks the leader for the current commit index, then waits
+//! until it has applied the log up to that index.
 //!
-//! Invariants: a read completes only after the member has applied a read index that was confirmed after the read began.
+//! Invariants: a read waits for an index that the leader confirmed after the read began, never for an older one.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -26,8 +27,8 @@ struct PendingRead {
 }
 
 impl PendingReads {
-    /// Assigns the read indexes that the leader confirmed to the waiting reads. Raft confirms reads in order, so
-    /// confirming one read also confirms all earlier reads.
+    /// Gives each waiting read the read index that the leader confirmed for it in `states`. Raft confirms reads in
+    /// order, so earlier reads that have no index yet get the same index.
     pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied: u64) {
         for state in states {
             let Some(id) = read_id_from_context(&state.request_ctx) else { continue };

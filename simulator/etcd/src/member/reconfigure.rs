@@ -1,6 +1,7 @@
-//! Membership change requests, and the `--strict-reconfig-check` rules that etcd applies before proposing them.
+//! Handles requests to change the membership. Applies etcd's `--strict-reconfig-check` rules before proposing a change.
 //!
-//! Invariants: a member checks a request against its own connections and member list. Promotions need the leader.
+//! Invariants: the member that receives a request checks it, using only its own connections and member list. A request
+//! to promote a learner must be checked by the leader.
 
 use std::time::Duration;
 

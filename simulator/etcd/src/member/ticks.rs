@@ -1,9 +1,11 @@
 //! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
-//! A cluster is *quiet* while it exchanges only heartbeats, reads and writes. The leader of a quiet cluster sends only
-//! every fifth heartbeat. Followers compensate by extending their election timeout by half of the skipped time. While
-//! the simulation is *idle* (it has declared a period without faults), the leader sends no heartbeats at all. In both
-//! cases, followers notice immediately if the leader's process dies.
+//! The leader skips heartbeats in two cases:
+//! - The cluster is *quiet*: it exchanges only heartbeats, reads and writes. The leader sends every fifth heartbeat. To
+//!   compensate, followers extend their election timeout by half of the extra time between heartbeats.
+//! - The simulation is *idle*: it has declared a period without faults. The leader sends no heartbeats at all.
+//!
+//! In both cases, followers still notice immediately if the leader's process dies.
 //!
 //! Invariants: due ticks are delivered in order, before any later event. Only a frozen process misses ticks.
 
@@ -107,8 +109,8 @@ impl Member {
         }
     }
 
-    /// Sets whether the simulation is in a period without faults, in which heartbeats may be skipped. When that period
-    /// ends, the member restarts its election timer as if it had just received a heartbeat.
+    /// Tells the member whether the simulation is in a period without faults. In such a period, members skip heartbeats
+    /// to save work. At its end, the member restarts its election timer, so that the gap causes no election.
     pub(crate) fn set_fault_free_period(&mut self, is_idle: bool, now: Duration) {
         if std::mem::replace(&mut self.ticks.is_idle, is_idle) && !is_idle {
             self.ticks.skip_due_ticks(now);
@@ -118,8 +120,9 @@ impl Member {
         }
     }
 
-    /// Whether this member may do without heartbeats entirely. This requires a declared period without faults.
-    /// A leader's cluster must also be stable ([`Self::is_cluster_quiet`]). A non-leader must be connected to the leader.
+    /// Whether this member may stop sending or expecting heartbeats, which saves simulation work. The simulation must
+    /// have declared that no faults will be injected for now. In addition, a leader needs a stable cluster
+    /// ([`Self::is_cluster_quiet`]), and any other member needs a connection to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
             true => self.is_cluster_quiet(now),
@@ -168,8 +171,9 @@ impl Member {
         (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
 
-    /// Whether a linearizable read would probably be confirmed immediately. A leader must be connected to a quorum. Any
-    /// other member must be connected to the leader and have heard from it recently.
+    /// Predicts whether a linearizable read would get its read index without delay. On the leader, this needs
+    /// connections to a quorum. On any other member, it needs a connection to the leader and a recent message from the
+    /// leader.
     pub(crate) fn can_confirm_reads(&self, now: Duration) -> bool {
         if self.stopped || self.has_pending_reads() {
             return false;
@@ -219,8 +223,9 @@ impl Member {
         self.ticks.grace_until = now + grace;
     }
 
-    /// Restarts the election timer if the leader was skipping heartbeats (a simulator optimization) when it
-    /// disconnected. Real etcd skips none, so a heartbeat would have restarted the timer just before the disconnect.
+    /// Restarts the election timer when the leader disconnects, if the leader was skipping heartbeats to save
+    /// simulation work. This keeps election timing realistic: a real leader would have sent a heartbeat a moment
+    /// earlier.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.ticks.grace_until > self.ticks.leader_seen_at {
             self.ticks.grace_until = now;
@@ -234,8 +239,8 @@ fn is_heartbeat_without_read(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is normal traffic in a healthy cluster: a heartbeat, read or write. The leader may keep skipping
-/// heartbeats during such traffic, because doing so delays none of it.
+/// Whether `message` is normal traffic in a healthy cluster: a heartbeat, read or write. To save simulation work, the
+/// leader of a healthy cluster skips heartbeats. Normal traffic does not stop that, since it waits for no heartbeat.
 fn is_routine_traffic(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {

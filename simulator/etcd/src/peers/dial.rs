@@ -28,18 +28,19 @@ use crate::{
     version::Version,
 };
 
-/// How long this member waits for a peer to dial in. After that, it sends its messages over a connection of its own.
+/// How long this member waits for a peer to open the connection on which the peer receives this member's Raft messages.
+/// After this time, this member opens a connection itself.
 const WAIT_FOR_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// Idle time after which TCP keepalive closes a connection: 30 s until the first probe, then nine probes 15 s apart
-/// (Go's `net.Dialer`, as configured by `NewTransport` in etcd's `client/pkg/transport`). rafthttp also sets a 5 s
-/// timeout in its `Dial` function, but it has no effect: `http.Transport` uses `DialContext` instead.
+/// How long a connection may stay silent before TCP keepalive closes it: 30 s until the first probe, then nine probes
+/// 15 s apart. etcd configures Go's `net.Dialer` this way (`NewTransport` in `client/pkg/transport`). The 5 s timeout
+/// in rafthttp's `Dial` function does not apply, because `http.Transport` calls `DialContext` instead of `Dial`.
 const TCP_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(165);
 /// Idle time after which a stream counts as stalled. A healthy stream sends keepalives more often.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Dials `peer` for its Raft message stream, and redials whenever the stream ends, until the sender of `urls` is
-/// dropped. New URLs take effect at the next attempt.
+/// Keeps a connection open on which this member receives Raft messages from `peer`. Redials whenever the connection
+/// ends, using the latest URLs from the `urls` channel. Returns when that channel closes.
 pub(super) async fn maintain_stream(
     server: Arc<Server>,
     peer: u64,
@@ -115,8 +116,8 @@ async fn run_stream_once(
     }
 }
 
-/// Implements etcd's "pipeline": opens a connection to send Raft messages to a peer that does not dial this member, for
-/// example because the peer has a stale address for it. Never returns.
+/// Implements etcd's "pipeline", the fallback for sending Raft messages. Normally `peer` dials this member to receive
+/// them. If `peer` does not (it may have a stale address), this member opens the connection. Never returns.
 async fn run_outbound_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
     if !server.peers().has_outgoing_stream(peer)
         && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dial_in.notified()).await.is_err()
@@ -170,8 +171,9 @@ async fn receive_messages(
     }
 }
 
-/// Waits until a silent peer stream should be redialled: TCP keepalive times out, or the peer dials this member. A
-/// restarted peer in real etcd would use its "pipeline" connection meanwhile. The simulator redials early instead.
+/// Waits until it is time to replace a connection on which a peer has gone silent. The wait ends when TCP keepalive
+/// would time out, or earlier if the peer dials this member, as it does after a restart. Real etcd does not redial
+/// early. There, the restarted peer sends its messages over a fallback connection (the "pipeline") until the timeout.
 async fn wait_until_stream_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.
@@ -200,8 +202,8 @@ fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Op
     }
 }
 
-/// Sends one request to `url` and returns the reply. Only connecting is limited by `dial_timeout`, because an
-/// unassigned address never answers. As in etcd (`rafthttp.NewRoundTripper`), the reply has no timeout.
+/// Sends one request to `url` and returns the reply. `dial_timeout` limits the time to connect, since dialling an
+/// unassigned address would hang. The wait for the reply is unlimited, as in etcd (`rafthttp.NewRoundTripper`).
 pub(crate) async fn send_to_url(
     process: &Process,
     url: &Url,

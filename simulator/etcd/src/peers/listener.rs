@@ -1,7 +1,7 @@
-//! Server side of the peer port: admits peers, answers their requests and streams Raft messages to them.
+//! Server side of the peer port: accepts peers, answers their requests and streams Raft messages to them.
 //!
-//! Invariants: a removed member that connects is told that it was removed. A caller with a different cluster ID can
-//! query only the member list and the version, which a joining member needs.
+//! Invariants: if a removed member connects, the reply says that it was removed. A caller with a different cluster ID
+//! may ask only for the member list and the version. A new member needs those two in order to join.
 
 use std::{io, sync::Arc, time::Duration};
 

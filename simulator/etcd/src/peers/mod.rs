@@ -3,8 +3,8 @@
 //! The receiver opens the connection: member A dials member B to get B's messages. B queues its messages for A in an
 //! outbox, and sends them over that connection.
 //!
-//! Invariants: a peer counts as connected exactly while the stream of its messages is open. Messages to a peer that has
-//! no open stream are dropped.
+//! Invariants: A considers B connected while, and only while, A's connection for receiving B's messages is open. If B
+//! has no open connection on which to send to A, B drops its messages for A.
 
 mod dial;
 mod listener;
@@ -32,9 +32,9 @@ pub(super) struct Peers {
     own: u64,
     cluster: u64,
     process: Arc<Process>,
-    /// Peer URLs, by member ID, that this member knows from outside its Raft log (etcd's `AddRemote`). They were
-    /// fetched when this member joined, or sent by a peer that joined while this member was down. They let this member
-    /// receive entries from a leader that is not in its member list yet.
+    /// Peer URLs that did not come from the Raft log, by member ID (etcd's `AddRemote`). With these URLs, this member
+    /// can receive entries from a leader that is not in its member list yet. There are two sources: this member fetches
+    /// URLs when it joins, and a peer that joined while this member was down sends its own URLs.
     remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.

@@ -1,6 +1,7 @@
-//! The peer protocol, which replaces etcd's peer HTTP endpoints. Each connection starts with one request and one reply.
+//! The simulator's protocol between members, used in place of etcd's peer HTTP endpoints. Each connection starts with
+//! one request and one reply.
 //!
-//! A frame is a four-byte length followed by a body. An empty frame is a keepalive.
+//! Data is sent in frames: a four-byte length, then a body. An empty frame is a keepalive.
 
 use std::io;
 

@@ -1,10 +1,10 @@
-//! Transfers a large database snapshot to a lagging peer. The simulated duration is its size divided by the bandwidth.
+//! Transfers a large database snapshot to a lagging peer. The time taken is the size divided by the bandwidth.
 //!
-//! Most of a large database is synthetic ([`grow_database`](crate::Running::grow_database)), so its bytes are not sent:
-//! each chunk is an empty frame, delayed as if it carried the data.
+//! Most of a large database is synthetic padding ([`grow_database`](crate::ProcessHandle::grow_database)), so no real
+//! bytes are sent for it. The sender writes one empty frame per chunk, and waits as long as the chunk would take.
 //!
-//! Invariants: as in etcd, a transfer has its own connection and does not delay other messages; it needs connectivity
-//! in both directions; an interrupted transfer restarts from the beginning.
+//! Invariants, as in etcd: a transfer has its own connection and does not delay other messages. A transfer needs
+//! connectivity in both directions. An interrupted transfer restarts from the beginning.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -22,14 +22,16 @@ use super::{
 };
 use crate::server::Server;
 
-/// The rate at which snapshot chunks are sent. A snapshot smaller than one chunk is sent as an ordinary Raft message.
+/// How many chunks of a snapshot are sent per second. The chunk size is the bandwidth divided by this number. A
+/// snapshot smaller than one chunk is sent as an ordinary Raft message instead.
 const CHUNKS_PER_SECOND: u64 = 10;
 /// The receiver closes the connection after this long without data (`ConnReadTimeout` in etcd's `rafthttp`).
 const SNAPSHOT_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which the kernel stops retransmitting unacknowledged TCP data.
 const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
-/// Starts sending a large snapshot on its own connection. Returns `false`, and sends nothing, if the snapshot is small.
+/// Starts sending the snapshot in `message` over a separate connection, if the snapshot is large. For a small snapshot,
+/// sends nothing and returns `false`: the caller should send it as an ordinary Raft message.
 pub(crate) fn start_large_snapshot_transfer(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();

@@ -1,6 +1,7 @@
-//! The Cluster gRPC service. Turns member requests into membership changes, with checks in the same order as etcd.
+//! etcd's Cluster gRPC service, which lists, adds, removes, updates and promotes members. Requests are checked in the
+//! same order as in etcd.
 //!
-//! Invariants: peer URLs are validated here, before any other use.
+//! Invariants: the peer URLs in a request are validated here, before any other code uses them.
 
 use etcd_client::proto::{
     PbClusterService, PbMember, PbMemberAddRequest, PbMemberAddResponse, PbMemberListRequest,

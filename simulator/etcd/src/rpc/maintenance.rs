@@ -23,7 +23,8 @@ use crate::{
     version::Version,
 };
 
-/// The `VALIDATE` action of a `DowngradeRequest`, which only checks the target version. `ENABLE` is 1, `CANCEL` is 2.
+/// The value of `DowngradeRequest.action` that means `VALIDATE`: check the target version, but start no downgrade. The
+/// other actions are `ENABLE` (1) and `CANCEL` (2).
 const DOWNGRADE_VALIDATE: i32 = 0;
 const DOWNGRADE_CANCEL: i32 = 2;
 
@@ -224,7 +225,8 @@ fn status_response(member: &Member) -> PbStatusResponse {
     response
 }
 
-/// Formats an alarm like Go's protobuf text output: `between` separates the fields, and a member ID of 0 is omitted.
+/// Formats an alarm as Go's protobuf text format does, such as `memberID:1 alarm:NOSPACE`. A member ID of 0 is omitted.
+/// `between` is the whitespace between the two fields, and `after` is the whitespace at the end.
 fn format_alarm(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
     let kind = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
     match alarm.member_id {

@@ -79,8 +79,9 @@ impl GrpcApi {
         }
     }
 
-    /// Starts a gRPC call that only voters serve: counts it and returns the caller's credentials. Fails if this member
-    /// is a learner, or if the client set `require-leader` and there is no leader.
+    /// Runs the first steps of a gRPC call that learners may not serve. Records the call in the call counts, and
+    /// returns the caller's credentials. Fails on a learner. Also fails if the client set `require-leader` and this
+    /// member knows no leader.
     fn begin_call<T>(
         &self,
         method: &'static str,
@@ -89,8 +90,9 @@ impl GrpcApi {
         self.begin_call_with_role_check(method, AllowedMemberRoles::Voters, request)
     }
 
-    /// Counts a call and returns the caller's credentials. Fails if only voters serve the call and this member is a
-    /// learner, or if the client set `require-leader` and this member knows no leader.
+    /// Runs the first steps of a gRPC call: records the call in the call counts, and returns the caller's credentials.
+    /// Fails if this member is a learner and `served_by` allows only voters.
+    /// Also fails if the client set `require-leader` and this member knows no leader.
     fn begin_call_with_role_check<T>(
         &self,
         method: &'static str,

@@ -1,8 +1,8 @@
-//! The periodic corruption check that `--corrupt-check-time` enables.
+//! The periodic corruption check that `--corrupt-check-time` enables (`PeriodicCheck` in etcd's
+//! `server/etcdserver/corrupt.go`).
 //!
-//! Source: `PeriodicCheck` in etcd's `server/etcdserver/corrupt.go`. No etcd release uses a majority vote in this
-//! check, unlike in the compact hash check. The leader assumes that its own hash is correct, so a corrupt leader raises
-//! the alarm for a healthy follower.
+//! The leader compares each peer's hash with its own, and assumes that its own is correct. A corrupt leader therefore
+//! blames a healthy follower. The compact hash check can use a majority vote, but this check uses none in any release.
 
 use std::{sync::Arc, time::Duration};
 
@@ -35,8 +35,9 @@ impl Server {
         }
     }
 
-    /// Hashes the keys at this member's current revision, and returns the lowest ID of a peer with a different hash.
-    /// Ignores peers that have not reached that revision or that have a different compact revision.
+    /// Compares this member's key-value hash with each peer's, at this member's current revision. Returns the lowest ID
+    /// among the peers that differ. Skips peers whose hash is not comparable: they lag, or compacted at another
+    /// revision.
     async fn first_peer_with_different_hash(&self) -> Option<u64> {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();

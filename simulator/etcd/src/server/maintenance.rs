@@ -55,8 +55,8 @@ impl Server {
         }
     }
 
-    /// Runs periodic auto-compaction, which keeps `period` of history. Notes the current revision every tenth of
-    /// `period` (at least every 6 minutes), and compacts to the revision noted one `period` ago.
+    /// Runs periodic auto-compaction, which keeps `period` of history. Samples the store's revision ten times per
+    /// `period`, or every 6 minutes if that is more often. The leader compacts up to the sample from one `period` ago.
     async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
         let interval = period.min(HOUR);
         let pause = interval / 10;
@@ -97,10 +97,10 @@ impl Server {
         matches!(done, Ok(_) | Err(Failure::Compacted))
     }
 
-    /// Runs the compact hash check: after each compaction, the leader compares all members' hashes. Which members a
-    /// mismatch is attributed to depends on the release: see [`CorruptionAttribution`].
+    /// Runs etcd's compact hash check, which detects corruption: after each compaction, the leader compares the hashes
+    /// of all members. [`CorruptionAttribution`] says which members each release blames for a mismatch.
     ///
-    /// Not modelled: before 3.5.10, a leader restarted during a compaction raises a false alarm (etcd issue 15919).
+    /// Not modelled: before 3.5.10, restarting the leader during a compaction causes a false alarm (etcd issue 15919).
     async fn run_compact_hash_check(self: Arc<Self>) {
         let interval = self.with_member(|member| member.config().compact_hash_check_interval);
         let mut compared = 0;

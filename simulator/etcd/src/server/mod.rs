@@ -1,7 +1,7 @@
-//! Runs the synchronous [`Member`] state machine in async tasks: drives its timers, carries out the I/O that it
-//! requests (its "effects"), and shuts it down.
+//! Runs the synchronous [`Member`] state machine in async tasks. This module drives the member's timers, performs the
+//! I/O that the member requests, and shuts the member down.
 //!
-//! Invariants: the member lock is never held across an await or while effects are performed.
+//! Invariants: the lock on the `Member` is released before any `.await` and before performing I/O.
 
 mod corrupt_check;
 mod maintenance;

@@ -1,7 +1,7 @@
 //! Handles requests that must wait for a leader, a Raft commit or a read index. Timeouts and forwarding to the leader
 //! work as in etcd.
 //!
-//! Invariants: if etcd sets no server-side timeout on a request (such as a membership change), neither does this.
+//! Invariants: a request has a server-side timeout only if it has one in etcd. Membership changes have none.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,6 +1,7 @@
-//! Encodes key versions as rows of etcd's database, and computes `HashKV` over them.
+//! Encodes the versions of each key as rows of etcd's database, and computes the `HashKV` checksum of those rows.
 //!
-//! Invariants: corruption adds an unknown protobuf field to a row, which changes only its hash.
+//! Invariants: simulated corruption changes the checksum, but not the keys and values that clients read. The corruption
+//! is an unknown protobuf field, appended to each row.
 
 use std::collections::BTreeSet;
 
@@ -34,8 +35,9 @@ impl Store {
         Row { key: key.to_bytes(), value: value.into() }
     }
 
-    /// Computes etcd's `HashKV`: a hash of all key versions up to `revision`. Skips versions at or below the compact
-    /// revision that are no longer current at `revision`, unless no key at all exists at `revision`.
+    /// Computes etcd's `HashKV`: a hash of all key versions up to `revision`. A version at or below the compact
+    /// revision is included only if it is still its key's current version at `revision`. Exception: if no key exists at
+    /// `revision`, no version is left out.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
         let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;

@@ -19,8 +19,8 @@ pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Fa
     check_branch_key_conflicts(&request.failure).map(drop)
 }
 
-/// Validates a transaction's operations. A nested transaction may only use what its parent leaves of `max_ops`
-/// (`checkTxnRequest` in etcd's `key.go`).
+/// Validates a transaction's operations, of which there may be at most `max_ops`. For a nested transaction, the limit
+/// is reduced by the number of operations in its parent (`checkTxnRequest` in etcd's `key.go`).
 fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
     let left = max_ops.checked_sub(longest).ok_or(Failure::TooManyOps)?;
@@ -150,8 +150,9 @@ impl WriteTxn<'_> {
         self.execute(request, &mut path)
     }
 
-    /// Works out which branch the transaction and each nested one will take, and appends the choices to `path`. Reports
-    /// any error now, before the first write (`compareToPath` and `checkTxn` in etcd's `txn.go`).
+    /// Decides, before any write, whether the transaction takes its success or failure branch, and does the same for
+    /// nested transactions. Appends each decision to `path`. Fails if an operation in a chosen branch would fail
+    /// (`compareToPath` and `checkTxn` in etcd's `txn.go`).
     fn choose_and_check_branches(
         &self,
         request: &PbTxnRequest,

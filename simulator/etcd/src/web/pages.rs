@@ -1,7 +1,7 @@
 //! etcd's HTTP endpoints: `/health`, `/livez`, `/readyz` and `/version`, plus routing to metrics and the JSON gateway.
 //!
-//! Invariants: `/health` and `/readyz` do a linearizable read unless the query disables it, so they are slow without
-//! quorum; `/livez` never does one.
+//! Invariants: `/health` and `/readyz` do a linearizable read, which makes them slow when there is no quorum. A query
+//! parameter can turn that read off. `/livez` never does a linearizable read.
 
 use std::{fmt::Write as _, sync::Arc};
 

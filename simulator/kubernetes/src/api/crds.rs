@@ -1,7 +1,8 @@
 //! Serves custom resources and validates them against their CRD. The CRDs themselves are validated in the `kinds::crd`
 //! module.
 //!
-//! Invariants: a custom kind is served from when its CRD's names are accepted until the CRD is removed.
+//! Invariants: the server starts serving a custom kind once the CRD's names are accepted, and stops when the CRD is
+//! removed.
 
 mod conditions;
 mod controller;

@@ -109,8 +109,9 @@ impl CustomVersion {
     }
 }
 
-/// Returns the warning for requests to a deprecated CRD version: its `deprecationWarning` or else a default text that
-/// suggests a newer version (`defaultDeprecationWarning` in `customresource_handler.go`).
+/// Returns the warning that clients get when they use a deprecated CRD version. This is the version's
+/// `deprecationWarning`, if set. The default text suggests a newer version (`defaultDeprecationWarning` in
+/// `customresource_handler.go`).
 fn deprecation_warning(definition: &Value, version: &Value) -> String {
     if let Some(own) = version["deprecationWarning"].as_str() {
         return own.to_owned();

@@ -25,9 +25,9 @@ pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
     Some(sign * (amount.checked_mul(multiplier)? / divisor))
 }
 
-/// Rewrites a quantity in Kubernetes' canonical form, such as `1536Mi` for `1.5Gi`: a whole number with the largest
-/// possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where possible. Rounds up to a
-/// multiple of `finest` billionths. Returns `None` if `text` is not a quantity.
+/// Returns the quantity `text` in canonical form, or `None` if `text` is invalid. The canonical form is a whole number
+/// with the largest possible suffix: `1.5Gi` becomes `1536Mi` (Kubernetes API reference, `Quantity`). Binary suffixes
+/// stay binary where possible. The amount is first rounded up to a multiple of `finest`, given in units of 10^-9.
 pub(super) fn canonicalize_quantity(text: &str, finest: i128) -> Option<String> {
     let exact = parse_nanos(text)?;
     let amount = (exact + (finest - 1) * exact.signum()) / finest * finest;
@@ -55,8 +55,8 @@ fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
     }
 }
 
-/// A parsed Kubernetes resource quantity that supports addition and subtraction. A sum is formatted with binary (`Mi`)
-/// or decimal (`M`) suffixes, like its first non-zero operand.
+/// A parsed Kubernetes resource quantity that supports addition and subtraction. The first non-zero operand of a sum
+/// decides whether the sum is formatted with binary (`Mi`) or decimal (`M`) suffixes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ParsedQuantity {
     nanos: i128,
@@ -128,8 +128,8 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides `number` by `factor` while there is no remainder, at most `most` times. Returns the quotient and the
-/// division count. For 0, the count is 3, so that callers pick "no suffix" from `DECIMAL_SUFFIXES`.
+/// Divides `number` by `factor` as often as it divides evenly, but at most `most` times. Returns the quotient and the
+/// number of divisions. Special case: 0 returns `(0, 3)`, because index 3 of `DECIMAL_SUFFIXES` is the empty suffix.
 fn divide_while_exact(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);

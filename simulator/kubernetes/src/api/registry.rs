@@ -1,6 +1,6 @@
-//! The resources that the API server currently serves: built-in ones and those added by CRDs.
+//! The registry of resource types that the API server currently serves, both built-in and defined by CRDs.
 //!
-//! Invariants: a custom resource is registered exactly as long as its CRD is stored.
+//! Invariants: a custom resource type is registered when its CRD is stored, and unregistered when the CRD is removed.
 
 use std::{
     collections::BTreeMap,

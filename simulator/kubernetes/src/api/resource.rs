@@ -1,7 +1,8 @@
-//! Defines [`Resource`], which describes an API resource: its names, scope and subresources.
+//! Defines [`Resource`], which describes an API resource: its names, scope and subresources. The built-in resources are
+//! defined in `kinds`.
 //!
-//! Invariants: resources with the same `id`, such as two versions of one CRD, serve the same stored objects. The
-//! built-in resources are defined in `kinds`.
+//! Invariants: resources with the same `id` share their stored objects. For example, two versions of a CRD share an
+//! `id`.
 
 use std::{borrow::Cow, fmt};
 

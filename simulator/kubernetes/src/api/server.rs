@@ -50,8 +50,8 @@ impl ApiServer {
         Self::new_at_time(seed, Timestamp::UNIX_EPOCH)
     }
 
-    /// Creates the API server of a new cluster, and its initial objects with the creation time `now`. `seed` seeds the
-    /// random UIDs and generated names.
+    /// Creates the API server of a new cluster, with initial objects such as the `default` namespace. `now` is the
+    /// creation time of those objects. `seed` determines the random UIDs and generated names.
     #[must_use]
     pub fn new_at_time(seed: u64, now: Timestamp) -> Self {
         let mut server = Self {
@@ -100,8 +100,8 @@ impl ApiServer {
         }
     }
 
-    /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`. Events are not
-    /// counted.
+    /// Returns how often each object was created and deleted. Keys have the form `RESOURCE NAMESPACE/NAME`. Kubernetes
+    /// Event objects are left out.
     #[must_use]
     pub fn churn_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         self.store.churn_counts()

@@ -1,7 +1,7 @@
-//! The async task that steps the control plane when work is due, an object changes, or the container runtime has an
-//! event.
+//! The async task that runs the simulated controllers and kubelets. It wakes up when scheduled work is due, when an
+//! object changes, and when the container runtime reports an event.
 //!
-//! Invariants: the lock order is API server, control plane, runtime. No lock is held while waiting.
+//! Invariants: the task locks the API server, then the control plane, then the runtime. It holds no lock while waiting.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! Simulates the permanent loss of a machine, with its Node, containers and local volumes, and its replacement.
+//! Simulates losing a machine for good and replacing it. The machine's Node, containers and local volumes are lost too.
 //!
-//! Invariants: a new machine never reuses the name or disks of an earlier one.
+//! Invariants: a new machine never reuses the name or disks of an earlier machine.
 
 use jiff::Timestamp;
 

@@ -1,8 +1,8 @@
-//! Runs all controllers and kubelets of a simulated cluster, and delivers API changes to them. It does no I/O, and the
-//! caller supplies the time.
+//! Runs all controllers and kubelets of a simulated cluster, and delivers API changes to them. This module does no I/O.
+//! The caller advances it by calling `step` with the current time.
 //!
-//! Invariants: a step ends when no work is due at the current time. The same seed and inputs give the same actions.
-//! Controllers that keep undoing each other's work cause a panic that names them.
+//! Invariants: `step` returns once no more work is due at that time. If controllers keep undoing each other's work,
+//! `step` panics and names them. The same seed and inputs give the same actions.
 
 mod driver;
 mod machines;
@@ -54,8 +54,8 @@ pub use driver::{
 };
 pub use topology::{ClusterTopology, VolumeTopology, volume_node_affinity};
 
-/// The maximum number of rounds in one `step`; a round runs every controller and kubelet once. Exceeding the limit
-/// causes a panic, because it means that controllers keep undoing each other's work.
+/// The maximum number of rounds in one call of `step`. A round runs every controller and kubelet once. If work remains
+/// after this many rounds, the controllers must be undoing each other's work, so `step` panics.
 const MAX_ROUNDS_PER_STEP: usize = 1_000;
 
 /// The configuration of a simulated Kubernetes cluster.

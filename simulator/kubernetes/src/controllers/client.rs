@@ -24,9 +24,10 @@ pub struct TraceEntry {
     pub what: String,
 }
 
-/// A controller's access to the API server, event recorder and trace during one reconcile.
+/// The client that a controller uses during one reconcile. It reads and writes objects, records Kubernetes Events, and
+/// adds entries to the simulation's log (the trace).
 ///
-/// Writes return the API server's error, such as a conflict if the object changed after it was read.
+/// A failed write returns the API server's error, such as a conflict if the object changed after it was read.
 pub struct ControllerClient<'a> {
     api: &'a mut ApiServer,
     recorder: &'a mut EventRecorder,

@@ -1,7 +1,7 @@
-//! The disruption controller, which computes the status of PodDisruptionBudgets. The API server enforces that status on
-//! evictions.
+//! The disruption controller, which computes the status of PodDisruptionBudgets. The API server reads that status to
+//! decide whether to allow an eviction.
 //!
-//! Invariants: a budget whose expected pod count cannot be computed allows no disruptions.
+//! Invariants: if the controller cannot compute a budget's `expectedPods`, the budget allows no disruptions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -126,8 +126,8 @@ fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, S
     Ok(scales.values().sum())
 }
 
-/// Returns the entries of a PodDisruptionBudget's `disruptedPods` that are still valid, and a requeue for the earliest
-/// expiry among them. An entry is dropped once it expires or its pod is terminating or gone.
+/// Returns the entries of a PodDisruptionBudget's `disruptedPods`, without those that have expired or whose pod is
+/// terminating or gone. Also returns when to reconcile the budget again: when the first remaining entry expires.
 fn unexpired_disrupted_pods(
     budget: &Value,
     pods: &[Arc<Value>],

@@ -17,7 +17,8 @@ const EVENT_TOKENS_PER_SECOND: f64 = 1.0 / 300.0;
 /// An Event that repeats within this period increments the existing Event's count instead of creating a new one.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
-/// Which of the two sets of Kubernetes Event fields a component uses to record when and how often an Event occurred.
+/// Selects the fields in which a component records the time and repeat count of a Kubernetes Event. Events have two
+/// alternative sets of such fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventFieldStyle {
     /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.

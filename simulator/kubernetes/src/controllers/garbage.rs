@@ -1,6 +1,7 @@
 //! The garbage collector: deletes objects whose owners are all gone, and implements foreground and orphan deletion.
 //!
-//! Invariants: an owner must match the UID in the owner reference. An object with a remaining owner is kept.
+//! Invariants: an object is kept while at least one of its owners remains. Owners are identified by UID, so a new
+//! object with the same name does not count as the owner.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +21,8 @@ pub use crate::compat::controllers_garbage::*;
 const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 const ORPHAN_FINALIZER: &str = "orphan";
 
-/// The garbage collector controller. It builds an index from owner UID to dependents out of the changes it observes.
+/// The garbage collector controller. It watches object changes to maintain an index from each owner's UID to that
+/// owner's dependents.
 #[derive(Debug, Default)]
 pub struct GarbageCollector {
     dependents: BTreeMap<String, BTreeSet<ObjectKey>>,
@@ -94,8 +96,8 @@ impl GarbageCollector {
         keys.filter_map(|key| find_by_key(api, key)).collect()
     }
 
-    /// Deletes `object` if each of its owners is gone or is being deleted in the foreground. If another owner remains,
-    /// keeps `object` and only removes its references to such owners.
+    /// Deletes `object` if it has lost all its owners. An owner is lost if it is gone or is being deleted in the
+    /// foreground. If only some owners are lost, keeps `object` and removes its references to the lost owners.
     fn delete_if_unowned(
         &self,
         cluster: &mut ControllerClient,

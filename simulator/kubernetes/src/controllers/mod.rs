@@ -1,9 +1,9 @@
-//! Simulations of `kube-controller-manager` and `kube-scheduler`, as far as etcd clusters need them.
+//! Simulates the parts of `kube-controller-manager` and `kube-scheduler` that etcd clusters need.
 //!
-//! Invariants: a controller's decisions depend only on stored objects and the time. It keeps only queues and timers in
-//! memory.
+//! Invariants: a controller's decisions depend only on stored objects and the time. A controller keeps nothing in
+//! memory except queues and timers.
 //!
-//! Read [`object`], [`queue`] and [`client`] first. The other modules build on them, mostly one per controller.
+//! Read the shared modules [`object`], [`queue`] and [`client`] first. Most other modules implement one controller.
 
 pub mod accounts;
 pub mod cert_manager;

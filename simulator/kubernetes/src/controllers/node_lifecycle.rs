@@ -102,8 +102,8 @@ impl Controller for NodeLifecycleController {
 }
 
 impl NodeLifecycleController {
-    /// Returns when to mark a node as unreachable, given that its heartbeats stopped at `since`. This is the first
-    /// periodic node check after the grace period has passed.
+    /// Returns the time at which to mark a node as unreachable. The grace period starts at `since`, when the node's
+    /// heartbeats stopped. Nodes are checked periodically, so the result is the first check once that period ends.
     fn time_to_mark_unreachable(&self, since: Timestamp) -> Timestamp {
         let deadline = since + self.grace;
         let period = self.period.as_nanos().max(1);
@@ -171,7 +171,8 @@ fn mark_node_unreachable(cluster: &mut ControllerClient, node: &Value) -> ApiRes
     Ok(())
 }
 
-/// Marks a recovered node as healthy. In Kubernetes the kubelet does this, but simulated kubelets send no heartbeats.
+/// Sets a recovered node's conditions back to healthy. In real Kubernetes, the kubelet's next heartbeat does this.
+/// Simulated kubelets send no heartbeats, so this controller does it for them.
 fn mark_node_ready(cluster: &mut ControllerClient, node: &Value) -> ApiResult {
     if node.condition_is_true("Ready") || node.condition("Ready").is_none() {
         return Ok(());

@@ -33,8 +33,8 @@ impl ApiServer {
         self.add_ons = add_ons;
     }
 
-    /// Injects the service mesh sidecar into a new pod as its first container. Linkerd also puts the sidecar first, and
-    /// so does Istio when applications are configured to wait for the proxy.
+    /// Injects the service mesh sidecar into a new pod, as its first container. This position imitates real meshes:
+    /// Linkerd uses it, and Istio uses it when configured to start applications only after the proxy.
     pub(crate) fn inject_sidecar(&self, pod: &mut Value) {
         if !self.add_ons.mesh || opts_out_of_injection(pod) {
             return;

@@ -152,9 +152,10 @@ impl LimitCheck<'_> {
         }
     }
 
-    /// Returns an error message if the resource `name` violates one bound of a LimitRange. `bound` is `"minimum"` or
-    /// `"maximum"`, and `enforced` is its value. `breaks` tells whether an amount is out of bounds. `required` says
-    /// which value must be present: `"request"` or `"limit"`.
+    /// Checks the resource `name`, such as `cpu`, against one bound of a LimitRange. Returns a message on a violation.
+    /// - `bound` is `"minimum"` or `"maximum"`, and `enforced` is the value of that bound.
+    /// - `breaks` returns `true` for an amount that violates the bound.
+    /// - `required` is `"request"` or `"limit"`. Leaving that value unset is also a violation.
     fn bound_violation(
         &self,
         bound: &str,

@@ -1,7 +1,7 @@
 //! Simulated outages in which the API server rejects writes from built-in controllers. HTTP clients are not affected.
 //!
-//! Invariants: kubelet updates and events are accepted even during an outage. If outages overlap, other writes stay
-//! blocked until the last outage ends.
+//! Invariants: an outage never blocks writes by kubelets or the recording of Events. If outages overlap, the
+//! controllers' writes stay blocked until the last outage ends.
 
 use crate::api::{ApiError, ApiResult, ApiServer};
 
@@ -40,8 +40,8 @@ impl ApiServer {
         self.outages.retain(|it| *it != outage);
     }
 
-    /// Returns the server for a write by the component `manager`, or an error during a simulated outage. Outages never
-    /// block the kubelet.
+    /// Checks that no simulated outage blocks writes by the component named `manager`. The kubelet is never blocked. On
+    /// success, returns `self` so that the caller can chain the write.
     pub(crate) fn check_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),

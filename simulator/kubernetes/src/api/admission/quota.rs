@@ -87,8 +87,8 @@ fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     Err(format!("failed quota: {name}: must specify {}", parts.join("; ")))
 }
 
-/// Returns a copy of the ResourceQuota with `increase` added to `status.used`, or `None` if the quota covers none of
-/// those resources. Fails if the new usage would exceed a limit.
+/// Returns a copy of the ResourceQuota with `increase` added to `status.used`. Returns `None` if the quota limits none
+/// of the resources in `increase`. Fails if the new usage would exceed a limit.
 fn add_to_quota_usage(quota: &Value, increase: &ResourceAmounts) -> Result<Option<Value>, String> {
     let hard = parse_resource_list(&quota["status"]["hard"]);
     let used = parse_resource_list(&quota["status"]["used"]);

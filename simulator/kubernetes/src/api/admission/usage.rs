@@ -23,8 +23,8 @@ pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
     lists.into_iter().filter_map(Value::as_array).flatten()
 }
 
-/// Returns a pod's effective requests or limits; `part` is `"requests"` or `"limits"`. For each resource, this is the
-/// greater of the sum over all containers and the highest value of any init container.
+/// Returns a pod's effective requests or limits. `part` is `"requests"` or `"limits"`. Each resource is summed over the
+/// regular containers. If a single init container needs more than that sum, its amount is used instead.
 pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();

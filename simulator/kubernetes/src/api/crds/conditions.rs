@@ -1,6 +1,6 @@
-//! A CRD's status: accepted names, stored versions and conditions.
+//! Computes a CRD's status: accepted names, stored versions and conditions.
 //!
-//! Invariants: a name is accepted for only one CRD in a group; an established CRD stays established.
+//! Invariants: no two CRDs in an API group have the same accepted name. Once `Established` is true, it stays true.
 
 use std::collections::BTreeSet;
 
@@ -64,8 +64,8 @@ pub(super) fn set_condition(definition: &mut Value, kind: &str, state: [&str; 3]
     }
 }
 
-/// Accepts those of a CRD's names that no other CRD in its API group uses. Returns the CRD with its updated status, or
-/// `None` if the status is unchanged.
+/// Updates a CRD's `status.acceptedNames`. A requested name is accepted if no other CRD in the same API group uses it.
+/// Returns the updated CRD, or `None` if its status is unchanged.
 pub(super) fn reconcile_accepted_names<'a>(
     definition: &Value,
     group: impl Iterator<Item = &'a Value>,
@@ -116,8 +116,8 @@ impl AcceptedCrdNames {
         taken
     }
 
-    /// Returns a CRD's new `acceptedNames`: each `desired` name if it is free, and otherwise the `current` name. If any
-    /// name is taken, also returns the condition reason and message for the last such conflict.
+    /// Computes a CRD's new `acceptedNames`. Each field (`plural`, `kind`, ...) gets its `desired` value, but keeps its
+    /// `current` value if another CRD uses the desired name. Also returns the reason and message of the last conflict.
     fn accept_names(
         &self,
         desired: &Value,

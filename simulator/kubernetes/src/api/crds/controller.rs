@@ -1,7 +1,8 @@
-//! The API server's CRD controllers: they accept names, establish CRDs, and delete the objects of terminating CRDs.
+//! The API server's CRD controllers. They accept a new CRD's names and mark the CRD as `Established`. When a CRD is
+//! deleted, they delete its custom resources.
 //!
-//! Invariants: a CRD is removed only after all its objects are gone. Each controller step is a separate write, made
-//! shortly after the change that triggers it.
+//! Invariants: a CRD is removed only after all its custom resources are gone. Each of these steps is a separate write,
+//! made shortly after the change that triggers the step.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The properties and hooks that define a resource kind.
 //!
-//! Hooks run in the order in which they are declared, as in a real API server: defaulting, field ownership tracking,
-//! admission, preparation, validation.
+//! The hooks are declared in the order in which they run. As in a real API server, a write goes through these stages:
+//! defaulting, field ownership tracking, admission, preparation, validation.
 
 use std::borrow::Cow;
 
@@ -80,8 +80,8 @@ pub(crate) struct Kind {
 
     /// Returns the grace period, in seconds, for deleting an object, given the period that the client requested.
     pub grace: Option<fn(&Value, Option<i64>) -> i64>,
-    /// Kind-specific hook that runs when an object starts terminating. Without this hook, the server sets the object's
-    /// deletion grace period and increments its generation.
+    /// An optional hook that runs when an object of this kind starts terminating. The hook replaces the default step,
+    /// which sets `deletionGracePeriodSeconds` and increments `generation`.
     pub mark: Option<fn(Timestamp, &mut Value)>,
     /// Whether something other than `metadata.finalizers` blocks deletion, such as a Namespace's `spec.finalizers`.
     pub is_held: fn(&Value) -> bool,

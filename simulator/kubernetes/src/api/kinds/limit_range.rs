@@ -16,8 +16,8 @@ pub static LIMIT_RANGES: Resource = Resource::from_built_in_kind(&Kind {
     ..Kind::DEFAULTS
 });
 
-/// Fills in a LimitRange's container entries: a missing `default` is copied from `max`, and a missing `defaultRequest`
-/// from `default` or `min`.
+/// Sets the defaults in a LimitRange's entries of type `Container`. First, a missing `default` is copied from `max`.
+/// Then a missing `defaultRequest` is copied from `default`, or from `min` if there is no `default`.
 fn set_defaults(range: &mut Value) {
     let limits = range["spec"]["limits"].as_array_mut();
     for limit in limits.into_iter().flatten().filter(|limit| limit["type"] == "Container") {

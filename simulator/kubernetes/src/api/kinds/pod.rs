@@ -121,7 +121,8 @@ fn tolerates_taint(toleration: &Value, key: &str) -> bool {
     (text("key").is_empty() || text("key") == key) && matches!(text("effect"), "" | "NoExecute")
 }
 
-/// Makes `podIP` and `podIPs` consistent. `podIP` wins on a mismatch, as in `Convert_v1_PodStatus_To_core_PodStatus`.
+/// Makes `podIP` equal the first entry of `podIPs`. If one field is missing, it is filled in from the other. If they
+/// differ, `podIPs` is overwritten, as in Kubernetes' `Convert_v1_PodStatus_To_core_PodStatus`.
 fn sync_pod_ips(pod: &mut Value) {
     if !pod["status"].is_object() {
         return;

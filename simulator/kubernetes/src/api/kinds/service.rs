@@ -109,8 +109,8 @@ fn has_node_ports(spec: &Value) -> bool {
     spec["type"] == "NodePort" || spec["type"] == "LoadBalancer"
 }
 
-/// When an update changes a Service's `type`, removes leftover fields that the new type does not support. Fields that
-/// the update itself changed are kept (`dropTypeDependentFields` in the API server).
+/// When an update changes a Service's `type`, removes the fields that the new type does not support. A field is removed
+/// only if the update left its value unchanged (`dropTypeDependentFields` in the API server).
 fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
     let loses_balancer = live["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer";
     let loses_node_ports = has_node_ports(live) && !has_node_ports(spec);

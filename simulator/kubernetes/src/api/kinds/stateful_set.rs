@@ -126,8 +126,8 @@ fn check_rolling_update(strategy: &Value, causes: &mut Vec<StatusCause>) {
     check_not_negative(&rolling["partition"], &format!("{at}.partition"), causes);
 }
 
-/// Checks that no replica count is negative or exceeds `replicas`, and that `availableReplicas` does not exceed
-/// `readyReplicas`.
+/// Validates the replica counts in a StatefulSet's status. Each count must be between 0 and `replicas`. In addition,
+/// `availableReplicas` must not exceed `readyReplicas`.
 fn validate_status(status: &Value) -> Vec<StatusCause> {
     let number = |field: &str| status[field].as_i64().unwrap_or(0);
     let mut causes = Vec::new();

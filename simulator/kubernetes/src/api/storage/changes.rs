@@ -33,8 +33,8 @@ impl ObjectChange {
 }
 
 impl ApiServer {
-    /// Returns all object changes after `revision`. If that history has been compacted, returns a creation for every
-    /// existing object instead, like a relist.
+    /// Returns all object changes after `revision`. If those changes have been compacted away, falls back to a relist:
+    /// every existing object is returned as if it had just been created.
     #[must_use]
     pub fn changes_since(&self, revision: u64) -> Vec<ObjectChange> {
         if let Some(changes) = self.store.changes_since(revision) {

@@ -1,7 +1,7 @@
-//! The delete operation: preconditions, grace periods and propagation finalizers.
+//! The delete operation: preconditions, grace periods, and the `foregroundDeletion` and `orphan` finalizers.
 //!
-//! Invariants: an object with finalizers or a remaining grace period stays, with a `deletionTimestamp`. The garbage
-//! collector deletes its dependents.
+//! Invariants: an object that has finalizers or a remaining grace period is not removed yet, and only gets a
+//! `deletionTimestamp`. Dependents are deleted by the garbage collector, not by this module.
 
 use std::sync::Arc;
 
@@ -120,8 +120,8 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// Replaces the object's `foregroundDeletion` and `orphan` finalizers with the one that `propagation` needs, if any.
-/// Does nothing if `propagation` is `None`.
+/// Sets the finalizer for a deletion propagation policy: `foregroundDeletion`, `orphan`, or none for background
+/// deletion. Removes the finalizer of any other policy. Does nothing if `propagation` is `None`.
 fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation>) {
     let Some(propagation) = propagation else { return };
     let mut kept = object.finalizers();

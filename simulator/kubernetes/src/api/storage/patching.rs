@@ -1,6 +1,6 @@
-//! Applies patches and updates `managedFields`. The `schema` module does the work; this one adds API errors.
+//! Applies patches and updates `managedFields`. Wraps the `schema` module and converts its errors to API errors.
 //!
-//! Invariants: a patch is applied to a copy of the live object, and the copy is then stored like any other update.
+//! Invariants: a patch is applied to a copy of the stored object. The copy is then written like any other update.
 
 use serde_json::{Value, json};
 

@@ -1,7 +1,8 @@
-//! The update operation: optimistic concurrency, immutable metadata, `generation` and finalizer removal.
+//! The update operation: `resourceVersion` checks, immutable metadata, `generation` and finalizer removal. Patches also
+//! end up here, after they have been applied to produce a complete object.
 //!
 //! Invariants: an update that changes nothing creates no revision. Removing the last finalizer of a terminating object
-//! deletes the object. A patch is applied first, and reaches this module as a complete object.
+//! deletes the object.
 
 use std::sync::Arc;
 
@@ -157,8 +158,8 @@ impl ApiServer {
         self.store_unless_dry_run(writer, r, object)
     }
 
-    /// Whether writing `served`, an object as clients see it, back to storage would be a no-op. Even an unedited object
-    /// can differ from the stored one if it was stored under an earlier version of its CRD.
+    /// Whether storage would be unchanged if `served` were written back. `served` is the object as clients see it. Even
+    /// an unedited object can change storage: writing converts it to the CRD's current storage version.
     fn is_rewrite_a_no_op(&self, r: &Resource, served: &Arc<Value>) -> bool {
         self.store.get(&r.id, served.namespace(), served.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, served)
@@ -197,8 +198,8 @@ fn check_preconditions(
     Ok(())
 }
 
-/// Checks the UID precondition of a write: fails with a conflict if `object` has a UID other than `stored`. `stored` is
-/// the UID of the existing object, or empty if none exists.
+/// Fails with a conflict if `object` sets a UID that differs from the existing object's UID. `stored` is the existing
+/// object's UID, or is empty if there is no such object.
 pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored {
@@ -247,8 +248,8 @@ fn restore_server_metadata(object: &mut Value, live: &Value) {
     }
 }
 
-/// Undoes all metadata changes in `object` by copying from the stored object `live`, except for `managedFields`. Used
-/// for status updates of custom resources, which cannot change metadata but still record field ownership.
+/// Resets the metadata of `object` to that of the stored object `live`, but keeps the new `managedFields`. A status
+/// update of a custom resource needs this: the update must not change metadata, yet must record who owns which fields.
 fn revert_metadata_changes(object: &mut Value, live: &Value) {
     let managed = object["metadata"].get("managedFields").cloned();
     object["metadata"] = live["metadata"].clone();

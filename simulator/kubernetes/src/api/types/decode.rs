@@ -1,7 +1,7 @@
-//! Decodes JSON into a built-in type as Go's `encoding/json` does: with the same type errors, and dropping unknown and
-//! `omitempty` fields.
+//! Decodes JSON into a built-in Kubernetes type as Go's `encoding/json` does, with the same type errors. Drops unknown
+//! fields, and `omitempty` fields that are empty.
 //!
-//! Invariants: decoding is idempotent.
+//! Invariants: decoding an already decoded value does not change it.
 
 use serde_json::{Map, Value};
 
@@ -154,8 +154,9 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rewrites the quantity `value` in canonical form. `finest` is the precision to round up to, in units of 10^-9.
-    /// Kubernetes rounds the quantities in resource lists to thousandths (`SetDefaults_ResourceList`).
+    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `finest`. `finest` is in units of
+    /// 10^-9. For example, resource lists use 10^6, because Kubernetes rounds them to `1m`
+    /// (`SetDefaults_ResourceList`).
     fn decode_quantity(&self, value: &mut Value, finest: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
@@ -217,7 +218,8 @@ fn decode_time(value: &mut Value) -> DecodeResult {
     Ok(())
 }
 
-/// Builds the error of Go's `time.Parse` for `text`. `part` is the text that failed to match `expected` in `layout`.
+/// Builds the error that Go's `time.Parse` returns when `text` does not match the format `layout`. `part` is the piece
+/// of `text` at which parsing failed, and `expected` is the piece of `layout` that it should have matched.
 fn go_time_parse_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
     let why = format!("cannot parse {part:?} as {expected:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))

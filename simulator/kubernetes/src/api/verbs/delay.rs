@@ -1,6 +1,7 @@
-//! Decides which requests the API server delays, and until when.
+//! Decides which requests the API server delays, and until when. A read may wait for a future `resourceVersion`, and a
+//! create may wait because its CRD is new.
 //!
-//! Invariants: a delayed request has had no effect yet. The caller sleeps and then checks again.
+//! Invariants: a request has no effect while it is delayed. The caller sleeps, then checks the request again.
 
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
@@ -15,8 +16,8 @@ use crate::api::{
 const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 impl ApiServer {
-    /// Returns until when the server must hold `request`, which came in at `arrived`, or `None` to handle it now. The
-    /// caller should ask again when the store changes, because a change can end the wait early.
+    /// Returns the time until which the server must delay `request`, or `None` if there is no delay. `arrived` is when
+    /// the request came in. Call this again whenever the store changes, because a change can end the delay early.
     pub fn delayed_until(
         &mut self,
         arrived: Timestamp,

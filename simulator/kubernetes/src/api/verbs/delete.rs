@@ -41,8 +41,8 @@ impl ApiServer {
         }
     }
 
-    /// Returns the objects that a `DELETE` of this path and query would delete, or `None` if the path is not a
-    /// collection.
+    /// Returns the objects that a `DELETE` request for a collection would delete. `path` is the request's URL path, and
+    /// may include a query string. Returns `None` if `path` does not name a collection.
     #[must_use]
     pub fn objects_deleted_by_request(&self, path: &str) -> Option<Vec<Arc<Value>>> {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));

@@ -30,7 +30,7 @@ impl ApiServer {
     ///
     /// # Errors
     ///
-    /// Fails with 429 if the budget allows no disruption, and otherwise like a delete.
+    /// Fails with status 429 if the budget allows no disruption. Can also fail for the same reasons as a plain delete.
     pub fn evict(
         &mut self,
         now: Timestamp,
@@ -123,8 +123,8 @@ fn is_ready(pod: &Value) -> bool {
     pod.items("/status/conditions").iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
-/// Whether the PodDisruptionBudget lets an unready pod be evicted without counting it as a disruption. True if
-/// `unhealthyPodEvictionPolicy` is `AlwaysAllow`, or if enough other pods are healthy.
+/// Whether an unready pod may be evicted without using up one of the PodDisruptionBudget's allowed disruptions. True if
+/// `unhealthyPodEvictionPolicy` is `AlwaysAllow`, or if the budget already has its desired number of healthy pods.
 fn can_evict_unready_pod(budget: &Value) -> bool {
     let status = &budget["status"];
     let healthy = status["currentHealthy"].as_i64().unwrap_or(0);

@@ -77,8 +77,8 @@ impl<'a> ParsedApiRequest<'a> {
         client_name(self.request)
     }
 
-    /// Rejects a `fieldManager` parameter that is too long or has control characters. The error names `options` as the
-    /// invalid kind, for example `CreateOptions`.
+    /// Rejects a `fieldManager` parameter that is too long or has control characters. `options` is the name of the
+    /// request's options type, such as `CreateOptions`, and appears in the error message.
     fn check_field_manager(&self, options: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
@@ -244,8 +244,8 @@ impl ApiServer {
     }
 }
 
-/// Returns a copy of `request` with its protobuf body converted to JSON, or `None` if the request is a patch or has no
-/// valid protobuf body. An invalid body is reported later by the handler, whose error names the expected kind.
+/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` for a patch, and for a body
+/// that is not valid protobuf. The handler reports invalid bodies later, because only it knows which kind to name.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
     let is_protobuf = content_type.split(';').next() == Some(protobuf::K8S_PROTOBUF_MEDIA_TYPE);

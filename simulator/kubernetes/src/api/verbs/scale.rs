@@ -67,8 +67,8 @@ impl ApiServer {
         Ok(Reply::json(200, &build_scale_subresource(&paths, &written)).into())
     }
 
-    /// Applies a write to the `scale` subresource of the stored object `live`, and returns the updated object. `given`
-    /// is the request body: a patch of type `kind`, or a complete `Scale` if `kind` is `None`.
+    /// Handles a write to the `scale` subresource of the stored object `live`. Returns the updated object. `given` is
+    /// the request body. If `kind` is set, the body is a patch of that type. Otherwise the body is a complete `Scale`.
     fn write_scale(
         &mut self,
         call: &ParsedApiRequest,
@@ -130,7 +130,8 @@ fn body_has_type_meta(call: &ParsedApiRequest) -> bool {
     body["kind"].is_string() && body["apiVersion"].is_string()
 }
 
-/// Performs a server-side apply of `applied` to the `current` `Scale`. Returns the new `Scale` with `managedFields`.
+/// Performs a server-side apply on a `Scale`. `current` is the existing `Scale`, and `applied` is the request body.
+/// Returns the resulting `Scale`, including its `managedFields`.
 fn server_side_apply_to_scale(
     call: &ParsedApiRequest,
     target: &ResourcePath,
@@ -158,8 +159,8 @@ fn server_side_apply_to_scale(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Builds the 500 error that kube-apiserver (up to 1.34) returns for a server-side apply to a custom resource's
-/// `scale`. Such an apply succeeds only if it leaves the replica count unchanged and that count has a field manager.
+/// Builds the 500 error for a server-side apply to a custom resource's `scale`. kube-apiserver (up to 1.34) fails such
+/// an apply in two cases: the apply changes the replica count, or no field manager owns the replica count yet.
 fn crd_scale_apply_error(
     what: &str,
     scale: &Resource,

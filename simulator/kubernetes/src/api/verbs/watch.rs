@@ -1,8 +1,9 @@
-//! The state machine of a watch: initial events, changes, bookmarks and timeout. The caller polls the watch whenever
-//! the store changes, and at the time that the last poll asked for.
+//! The state machine of a watch: initial events, changes, bookmarks and timeout. The caller must poll the watch
+//! whenever the store changes. Each poll also returns a time at which to poll again.
 //!
-//! Invariants: every change that matches the selector is delivered once and in order, or the watch ends with `410
-//! Expired`. An object is sent as `ADDED` when it starts to match the selector, and as `DELETED` when it stops.
+//! Invariants: every change that matches the selector is delivered once and in order. If that is impossible, the watch
+//! ends with `410 Expired`. An object is sent as `ADDED` when it starts to match the selector, and as `DELETED` when it
+//! no longer matches.
 
 use std::sync::Arc;
 
@@ -38,8 +39,8 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: InitialEventsMode,
     pub(crate) cursor: u64,
-    /// The last revision that the client is assumed to know: where the watch started or its initial events ended.
-    /// Periodic bookmarks are skipped until the watch has moved past this revision.
+    /// The revision at which the watch started or, if it sent initial events, at which those ended. The client already
+    /// knows this revision, so periodic bookmarks are sent only once the watch has reached a later one.
     pub(crate) known: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,

@@ -329,8 +329,8 @@ pub(crate) fn fill_and_check_name_from_url(
     Ok(object)
 }
 
-/// Checks that the name and namespace in a server-side apply body match the URL, and fills them in if missing. Returns
-/// the body and any mismatch error. The caller reports that error only after any field manager conflicts.
+/// Fills in a missing name or namespace in a server-side apply body from the URL, and returns the body. If the body
+/// contradicts the URL, the error is returned next to the body, so that the caller can report field conflicts first.
 pub(crate) fn fill_and_check_apply_name(
     target: &ResourcePath,
     mut applied: Value,
@@ -361,8 +361,8 @@ fn prefix_error_with_name(
     ApiError::new(500, "", message)
 }
 
-/// Strips the fields that a server-side apply to `subresource` may not write. An apply to `status` keeps only the
-/// status and metadata. Any other apply loses its `status`, provided that `r` has a status subresource.
+/// Removes from `applied` the fields that a server-side apply to `subresource` may not write. An apply to `status` may
+/// write only status and metadata. If `r` has a status subresource, no other apply may write `status`.
 fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {

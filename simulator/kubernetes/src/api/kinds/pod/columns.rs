@@ -1,6 +1,6 @@
 //! The table columns of `kubectl get pods`.
 //!
-//! Invariants: a pod that is being deleted shows `Terminating`, unless its node is lost.
+//! Invariants: the status of a pod that is being deleted is `Terminating`, or `Unknown` if its reason is `NodeLost`.
 
 use jiff::Timestamp;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! The service account token volume that admission adds to a pod.
 //!
-//! Invariants: a container that already has a mount at the token path keeps it.
+//! Invariants: if a container already mounts something at the token's path, that mount is not replaced.
 
 use rand::rngs::SmallRng;
 use serde_json::{Map, Value, json};
