@@ -45,8 +45,8 @@ fn install_stdout_panic_hook() {
     }));
 }
 
-/// Prints the logs of the operator and libraries to standard error if `RUST_LOG` is set, with simulated timestamps in a
-/// simulation. The operator's errors are always captured, because they fail the run.
+/// Sets up logging. If `RUST_LOG` is set, logs of the operator and libraries go to standard error; simulated runs show
+/// simulated time. The operator's errors are recorded even without `RUST_LOG`, because they fail the run.
 fn init_logging() {
     let shown = EnvFilter::try_from_default_env().ok().map(|filter| {
         tracing_subscriber::fmt::layer()

@@ -23,7 +23,8 @@ pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 /// A process killed by signal N has the shell exit code 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
-/// Signals within this period count as one. The `timeout` command sends two: to the process and to its process group.
+/// Stop signals that arrive within this period count as one. Otherwise the `timeout` command would force an immediate
+/// exit, because it signals both the process and its process group.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.
@@ -58,7 +59,8 @@ pub fn received_stop_signal() -> Option<StopSignal> {
     [StopSignal::Interrupt, StopSignal::Terminate].into_iter().find(|it| *it as u8 == number)
 }
 
-/// Installs the signal handlers. Afterwards, a first signal does not kill the process, and [`received_stop_signal`] reports it.
+/// Installs handlers for SIGINT and SIGTERM. The first such signal then no longer kills the process. Call
+/// [`received_stop_signal`] to find out whether one has arrived.
 ///
 /// # Errors
 ///

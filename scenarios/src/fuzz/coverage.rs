@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::log_capture::LoggedPlan;
 
-/// The planner's reasons for waiting that no generated scenario can trigger, and why. `--require-coverage` skips them.
+/// Variants of the operator's `Waiting` enum that no generated scenario can trigger, each with an explanation.
+/// `--require-coverage` does not require these variants to be reached.
 const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
     (

@@ -10,8 +10,9 @@ use crate::scenario::{
     state::ScenarioState,
 };
 
-/// Checks that a correct operator can pass the scenario. Every fault must be healed before the next `expect`. Only one
-/// member may lose its data at a time, and only in a cluster of three or more.
+/// Checks that a correct operator can pass the scenario. For that, the scenario must heal every fault before the next
+/// `expect`. It may destroy the data of only one member at a time, and only in a cluster of three or more. This limit
+/// on data loss does not apply if the scenario approves a quorum recovery and has no client traffic.
 ///
 /// # Errors
 ///
@@ -30,10 +31,10 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
     scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
-/// Whether shrinking `larger` to `smaller` kept the actions that each status expectation depends on.
+/// Whether `smaller`, a shrunk version of `larger`, still has the actions that each status expectation depends on.
 ///
-/// If those actions are gone, even a correct operator could fail the expectation. Which actions matter is unknown, so
-/// the cluster size and all actions since the last `expect N members` must be unchanged.
+/// Without those actions, even a correct operator could fail the expectation. It is not known which actions matter. So
+/// all actions between the previous `expect N members` and the status expectation must be unchanged, as must `N`.
 pub(super) fn keeps_actions_for_expectations(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))

@@ -1,7 +1,7 @@
 //! Counts how many of a scenario's faults were actually injected, based on the events of its run.
 //!
-//! A repeating fault, or one with several targets, counts once. A fault counts as not injected if the same fault was
-//! already active, or if the operator call that should trigger it never came.
+//! A fault counts once, even if it repeats or has several targets. It counts as not injected if the same fault was
+//! already active. The same goes for a fault that waits for an operator call, if the operator never made that call.
 
 use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
 
@@ -146,8 +146,8 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 }
 
-/// Whether the operator kill in `scheduled` really happened, judging by the remaining counts in `kills`. If so,
-/// decrements the matching count. Always true for a fault that no operator call triggers.
+/// Whether the fault `scheduled`, which kills the operator during a call, really fired. `kills` counts the observed
+/// kills that are not yet matched to a fault; a match decrements its count. Always true for other kinds of fault.
 fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let situation = fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call));

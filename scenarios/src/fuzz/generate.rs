@@ -129,8 +129,9 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, fills: bool) -> Cl
     }
 }
 
-/// Generates a scenario's steps: the opening steps of `theme` (the scenario's focus), random changes under faults, and
-/// the theme's remaining steps. There are one or two changes, or up to three if the theme has no step of its own.
+/// Generates a scenario's steps for `theme`, the feature under test. The theme's opening steps come first, then one or
+/// two random changes under faults, then the theme's remaining steps. A theme that only adds background activity to
+/// other steps gets up to three random changes.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
     theme: &ScenarioTheme,

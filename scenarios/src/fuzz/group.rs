@@ -15,7 +15,8 @@ pub(crate) struct FailureGroup<'a> {
     pub example: &'a FuzzFailure,
 }
 
-/// A known bug: the failure cause of a scenario file marked `known to fail`, and the fuzzing seeds that also hit it.
+/// A known bug, identified by the way in which a scenario file marked `known to fail` fails. Also lists the fuzzing
+/// seeds that failed with the same cause.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownFailureCause {
     pub cause: FailureCause,

@@ -1,7 +1,7 @@
-//! Detects extra creations and deletions of Kubernetes objects by comparing a run with a fault-free baseline.
+//! Reports Kubernetes objects that a run creates or deletes more often than a fault-free run does.
 //!
-//! A correct end state can hide such bugs: the Sieve paper (OSDI 2022) found 17 of its 46 bugs only through these
-//! counts. Generated IDs in object names are ignored.
+//! A run can end in the correct state despite needless deletions. The Sieve paper (OSDI 2022) found 17 of its 46 bugs
+//! only through such counts. Objects are matched by name, ignoring any generated ID in the name.
 
 use std::collections::BTreeMap;
 

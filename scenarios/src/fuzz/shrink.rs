@@ -24,7 +24,8 @@ pub struct ShrinkResult {
     pub tried: u32,
 }
 
-/// Shrinks `scenario` while `fails` confirms that a candidate fails in the same way. Runs at most `budget` candidates.
+/// Searches for a smaller version of `scenario` that still fails. `fails` runs a candidate and returns whether it fails
+/// in the same way as the original. At most `budget` candidates are run.
 pub fn shrink(
     scenario: &Scenario,
     budget: u32,
@@ -52,8 +53,8 @@ struct Shrinker<'a> {
 }
 
 impl Shrinker<'_> {
-    /// Runs `candidate` and, if it still fails, keeps it as the smallest scenario and returns `true`. Skips a candidate
-    /// that is invalid or that even a correct operator would fail.
+    /// Runs `candidate`. If it still fails, stores it as the smallest scenario so far and returns `true`. A candidate
+    /// is not run if it is invalid, or if even a correct operator would fail it.
     fn try_candidate(&mut self, candidate: Scenario) -> bool {
         if candidate == self.best || self.tried >= self.budget {
             return false;
@@ -79,8 +80,8 @@ impl Shrinker<'_> {
         self.try_candidate(candidate)
     }
 
-    /// Tries the largest reductions first, since they speed up later runs: dropping leading steps, all faults, and
-    /// client traffic.
+    /// Tries three large reductions: dropping the leading steps, dropping all faults, and dropping client traffic.
+    /// These come first in shrinking, because they make all later runs faster.
     fn try_large_reductions(&mut self) {
         for step in (1..self.best.steps.len()).rev() {
             if self.try_edit(|scenario| collapse_steps_before(scenario, step)) {
@@ -104,8 +105,8 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Tries to remove blocks of instructions, last block first. Blocks start at half the scenario and are halved down
-    /// to one instruction, because most instructions are irrelevant and each attempt can be slow.
+    /// Tries to remove blocks of instructions, last block first. The block size starts at half the scenario and is
+    /// halved after each pass, down to one. Large blocks save slow runs, since most instructions are irrelevant.
     fn remove_instructions(&mut self) {
         let mut width = instruction_count(&self.best).div_ceil(2);
         while width > 0 {
@@ -146,8 +147,8 @@ impl Shrinker<'_> {
     }
 }
 
-/// Replaces all steps before index `step` with one step that directly creates the cluster at the size and version that
-/// those steps led to. Removes any later instructions that become invalid.
+/// Replaces all steps before index `step` with one step that creates the cluster. The cluster starts at the size and
+/// version that the replaced steps ended with. Later instructions that become invalid are removed.
 fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
     let initial_state =
         |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);

@@ -38,14 +38,15 @@ const PAUSE_PROBABILITY: f64 = 0.04;
 const HOLD_RESTARTS_PROBABILITY: f64 = 0.04;
 const RESTART_ALL_PROBABILITY: f64 = 0.04;
 
-/// The probability that continuous backup is enabled along with scheduled backups, so that drills replay the write log.
+/// The probability that a scenario with scheduled backups also enables continuous backup. Its restore tests then also
+/// replay the archived writes.
 const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 
 /// Milliseconds allowed for a drill to pass. The kubelet's crash back-off can delay a pod by up to five minutes.
 const DRILL_TIMEOUT_MS: u64 = 600_000;
 
-/// Picks a random step that has a `heal everything` instruction and satisfies `fits`, excluding the first and last
-/// steps. Returns the step and the index of `heal everything` in it.
+/// Picks a random step that satisfies `fits` and has a `heal everything` instruction, which ends the step's faults. The
+/// first and last steps are never picked. Returns the step and the index of that instruction.
 fn pick_step_with_faults<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
@@ -89,8 +90,8 @@ pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRn
     }
 }
 
-/// Occasionally adds one maintenance request to a random step: a pause, a hold on restarts, or a restart of all
-/// members. A pause or hold ends just before the step's faults are healed.
+/// Occasionally makes the user do one of three things in a random step: pause the cluster, require approval for
+/// restarts, or restart all members. The user resumes or approves just before the step's faults are healed.
 pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut SmallRng) {
     let pause_or_hold = PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY;
     let (first, last) = match random.random::<f64>() {
@@ -106,8 +107,8 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
     step.instructions.insert(at, first.to_instruction());
 }
 
-/// Adds to a random step a ResourceQuota or LimitRange that blocks new PVCs or pods until the step's faults are healed.
-/// This tests that the operator does not take down a working member that it cannot replace.
+/// Makes a random step create a ResourceQuota or LimitRange that blocks new PVCs or pods until its faults are healed.
+/// The operator cannot replace a member during that time, so it must not take down a working one.
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.to_instruction());
@@ -119,8 +120,8 @@ pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng
     step.instructions.insert(at, CREATE_USER_OBJECT.with_args(rule));
 }
 
-/// Schedules backups during a step's faults and expects two restore drills to pass afterwards. Also adds a user's
-/// Service with its own label selector, which must not route clients to the drill cluster.
+/// Turns on scheduled backups in a random step with faults, then expects two restore tests to pass. Each test restores
+/// a backup into a temporary cluster. Also adds a user-defined Service, which must not route clients to that cluster.
 pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut SmallRng) {
     let spans = [120_000, 10_000, DRILL_TIMEOUT_MS].map(Span::from_millis);
     let [Some(every), Some(stored), Some(within)] = spans else { return };
@@ -138,8 +139,8 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the step's last `wait` before its `heal everything` at index `healed`. Actions inserted before
-/// that wait leave the operator time to update the status before expectations are checked.
+/// Returns the index of the last `wait` before index `healed`, where the step heals its faults. Callers insert actions
+/// before this wait, so that the operator has time to update the status before expectations are checked.
 fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
     let before_heal = &step.instructions[..healed];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
@@ -154,8 +155,8 @@ fn expects_running_members(step: &Step) -> bool {
     lines.any(|it| matches!(it, Instruction::Expect(Expectation::Members { count: 1.., .. })))
 }
 
-/// Creates an EtcdUser during a step's faults. Expects its certificate to be accepted, and to be denied once the
-/// EtcdUser is deleted. etcd authentication stays enabled.
+/// Makes a random step with faults create an EtcdUser. After the faults, etcd must accept that user's certificate. The
+/// step then deletes the EtcdUser, and etcd must deny the certificate. etcd authentication stays enabled afterwards.
 pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
     let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else { return };
     let chosen = pick_step_with_faults(steps, random, expects_running_members);
@@ -178,8 +179,8 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with_args([SlotValue::Number(2)]));
 }
 
-/// Inserts an expectation that the second cluster has `count` members, right after the step's `heal everything`. Later
-/// expectations may need an idle operator, so this one comes first. Returns the index of `heal everything`.
+/// Makes the step expect `count` members in the second cluster, right after `heal everything`. The operator is then
+/// done with that cluster before any expectation that needs it to be idle. Returns the index of `heal everything`.
 fn expect_second_cluster(step: &mut Step, count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;

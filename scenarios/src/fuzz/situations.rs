@@ -1,6 +1,7 @@
-//! Lists what fuzzing should cover: *situations*, which pair a fault kind with a cluster state or an operator call.
+//! Lists the *situations* that fuzzing should cover. A situation is a fault kind plus the moment at which the fault
+//! hits: in a given cluster state, or during a given call by the operator.
 //!
-//! The names returned here must match the names under which the runner counts the situations that occurred.
+//! The runner counts the situations that occur by name, so it must use the same names as this module.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,8 @@ use chaos::{
     targeting::{ClusterStateAtFault, OperatorCall},
 };
 
-/// Returns the names of all combinations of fault kind and cluster state (or operator call) that a campaign with these
-/// `kinds` should cover.
+/// Returns the names of the combinations that a fuzzing campaign should test. Each combination pairs one of the fault
+/// `kinds` with either a cluster state or a call that the operator makes.
 #[must_use]
 pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
@@ -26,8 +27,9 @@ pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-/// Whether fuzzing is expected to inject `fault` while the cluster is in state `circumstance`. False for a member fault
-/// when no cluster exists, and for a fault triggered by an operator call, whose coverage is tracked per call.
+/// Whether fuzzing is expected to inject `fault` while the cluster is in state `circumstance`. There are two
+/// exceptions. A fault that targets a member cannot be injected while no cluster exists. A fault that an operator call
+/// triggers is counted per call, not per cluster state.
 fn is_coverage_target(fault: &Fault, circumstance: ClusterStateAtFault) -> bool {
     let is_hit = fault.target().is_none() || circumstance != ClusterStateAtFault::NoCluster;
     is_hit && fault.trigger_call().is_none()

@@ -91,8 +91,8 @@ impl CampaignStats {
         self.runs as f64 / minutes.max(f64::EPSILON)
     }
 
-    /// Formats a progress line with the run count, throughput and estimated remaining time. The campaign ends after
-    /// `total` runs or after `time`.
+    /// Formats a progress line with the run count, throughput and estimated remaining time. The estimate assumes that
+    /// the fuzzing campaign ends after `total` runs or after `time`, whichever comes first.
     #[must_use]
     pub fn progress_line(
         &self,

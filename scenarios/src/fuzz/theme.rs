@@ -1,7 +1,7 @@
-//! Themes. Besides random changes and faults, each generated scenario tests one operator feature: its theme.
+//! Defines the *themes*. A theme is the one operator feature that a generated scenario tests, besides random changes.
 //!
-//! Each block of [`THEME_COUNT`] consecutive seeds uses every theme once, in shuffled order. Picking themes
-//! independently would sometimes leave a theme untested for a hundred scenarios.
+//! Each block of [`THEME_COUNT`] consecutive seeds uses every theme once, in shuffled order. If each seed picked its
+//! theme independently, a theme would sometimes go untested for a hundred scenarios.
 
 use rand::seq::SliceRandom;
 use simulator::determinism::Seed;
@@ -180,8 +180,8 @@ impl ScenarioTheme {
     }
 }
 
-/// Returns the index into `THEMES` for `seed`. The order is reshuffled for each block of [`THEME_COUNT`] seeds.
-/// Otherwise a shard, which runs every nth seed, would always get the same few themes.
+/// Returns the index into `THEMES` for `seed`. The themes are reshuffled for each block of [`THEME_COUNT`] seeds. With
+/// a fixed order, a parallel job that runs every nth seed would always get the same few themes.
 pub(super) fn theme_index(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);

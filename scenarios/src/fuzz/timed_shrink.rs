@@ -1,6 +1,6 @@
-//! Runs [`super::shrink`] under a time limit, executing each candidate in a worker process.
+//! Shrinks a failing scenario with [`super::shrink`], under a time limit. Each candidate runs in a worker process.
 //!
-//! On a timeout or a stop signal, it returns the smallest failing scenario found so far.
+//! If time runs out, or on SIGINT or SIGTERM, the result is the smallest failing scenario found so far.
 
 use std::{io, time::Duration};
 
@@ -34,8 +34,8 @@ pub struct SmallestFailure {
     pub tried: u32,
 }
 
-/// Shrinks `scenario` while it fails with the symptom and cause of `failed`. Before each run, calls `on_progress`
-/// with the number of runs and the smallest scenario so far.
+/// Searches for a smaller version of `scenario` that still fails with the same symptom and cause as `failed`. Before
+/// each attempt, calls `on_progress` with the number of attempts and the smallest failing scenario so far.
 ///
 /// # Errors
 ///

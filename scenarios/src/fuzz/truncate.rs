@@ -1,7 +1,7 @@
 //! Truncates a scenario shortly after its invariant violation.
 //!
-//! This is the first shrinking step for a safety failure. A run is slowest after the violation, because a damaged
-//! cluster keeps the operator busy until every expectation has timed out.
+//! This is the first step in shrinking such a scenario, because it removes the slowest part of the run. After the
+//! violation, the damaged cluster keeps the operator busy until every expectation has timed out.
 //!
 //! Invariant: no timeout is shortened, so a correct operator passes the truncated scenario.
 
@@ -31,8 +31,8 @@ impl ScenarioPosition {
     }
 }
 
-/// Returns shortened copies of `scenario`, shortest first. Each is cut off at a different wait or expectation in the
-/// failing step, and ends with a wait that lasts until just after the violation at `at`.
+/// Returns shortened copies of `scenario`, shortest first. `at` is the point where an invariant was violated. Each copy
+/// stops before a different wait or expectation of that step, then waits until just after `at`.
 pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
     let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();

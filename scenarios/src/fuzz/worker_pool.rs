@@ -1,7 +1,7 @@
 //! A pool of worker processes that runs the tasks of a fuzzing campaign.
 //!
-//! Invariants: a task whose worker hangs or dies is reported as a crash. Results that arrived before the time limit are
-//! still delivered.
+//! Invariants: a task whose worker hangs or dies is reported as a crash. When the campaign's time runs out, results
+//! that have already arrived are still passed to the caller.
 
 use std::{
     io,

@@ -21,8 +21,8 @@ pub(crate) struct PlaceholderValues {
     pub(crate) snapshot: Option<String>,
     /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision that the members last reported.
     pub(crate) revision: i64,
-    /// `${time}`, `${time+30s}`, `${time-1h}`: the current time. `${unique}` is the same time in milliseconds, for
-    /// object names.
+    /// The current time. It is the value of `${time}`, which may have an offset, as in `${time+30s}` or `${time-1h}`.
+    /// `${unique}` expands to this time in milliseconds, to make object names unique.
     pub(crate) time: Timestamp,
 }
 

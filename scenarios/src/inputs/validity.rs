@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use super::{InputTable, SpecFieldInputs, placeholder};
 
-/// Whether a spec is valid according to `table.yaml`. The variants go from best to worst, and the worst field decides.
+/// Whether a spec is valid according to the values listed in `table.yaml`. The variants are ordered from best to worst.
+/// A whole spec gets the worst result of any of its fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SpecValidity {
     /// Every value is listed as valid, and every rule between fields holds.

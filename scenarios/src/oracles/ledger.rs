@@ -1,8 +1,8 @@
 //! A record of writes that shows exactly which of them a cluster has lost.
 //!
-//! One client writes the numbers 0, 1, 2, ... to one key, each by compare-and-swap on the value that it saw last. So
-//! every write has a known parent, the writes form a tree, and the key's value identifies the branch that the cluster
-//! holds. Unlike revisions and cluster IDs, the value stays meaningful after a restore, quorum recovery or recreation.
+//! One client writes 0, 1, 2, ... to one key, each time by compare-and-swap on the last value that it saw. So every
+//! write has a known parent. Following the parents back from the key's current value gives the writes that survived.
+//! Revisions and cluster IDs cannot show this: they are unreliable after a restore, quorum recovery or recreation.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -55,8 +55,8 @@ impl WriteLedger {
         self.last_acknowledged = self.acknowledged_write(id);
     }
 
-    /// Records that a compare-and-swap failed because the key held `found`. Any acknowledged write that is not in the
-    /// chain of writes leading to `found` is recorded as lost.
+    /// Records that a compare-and-swap failed because the key's value was `found`. Only `found` and the earlier writes
+    /// that it built on have survived. Every other acknowledged write is recorded as lost.
     pub(crate) fn record_failed_compare(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(found).collect();

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FlattenedObjects(BTreeMap<String, String>);
 
-/// Prefixes of labels and annotations that are ignored, because they hold hashes, revisions or the operator's
-/// bookkeeping.
+/// Labels and annotations whose keys have these prefixes are ignored when two clusters' objects are compared. They hold
+/// hashes, revisions or the operator's bookkeeping.
 const IGNORED_KEY_PREFIXES: [&str; 3] =
     ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
 
@@ -61,8 +61,8 @@ fn str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// Parses the members' configuration files in ConfigMap `data` into individual settings. Other data, such as
-/// certificates, is dropped because it always differs.
+/// Parses the etcd configuration files in a ConfigMap's `data` into individual settings, so that two clusters can be
+/// compared. Other entries, such as certificates, are dropped because they always differ between clusters.
 fn parse_member_configs(data: &Value) -> Value {
     let files = data.as_object().into_iter().flatten().filter(|(name, _)| name.ends_with(".yaml"));
     let files = files.map(|(name, content)| {

@@ -44,8 +44,9 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// `(generation, since)`: the spec generation that the operator rejects, and since when, while no fault is active.
-    /// `since` becomes `None` once the rejection has been checked against `table.yaml`, to avoid checking it again.
+    /// `(generation, since)`: the spec generation that the operator rejects, and when the rejection was first seen.
+    /// `None` while a fault is active. Each rejection is checked only once against the valid values in `table.yaml`.
+    /// After that check, `since` is `None`.
     rejected: Option<(i64, Option<Duration>)>,
     /// `(cluster UID, etcd version)`: members must stay on this version until the user approves maintenance.
     frozen_version: Option<(String, String)>,

@@ -40,8 +40,9 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether a backup manifest describes a backup of `lineage`, that is, its `history` field equals `history`. Manifests
-/// from older operator builds may lack that field. They are matched by cluster UID and backup time instead.
+/// Whether the backup described by `manifest` was taken from `lineage`, one continuous history of a cluster's data.
+/// Normally this compares the manifest's `history` field with the `history` argument. Older operator builds may omit
+/// that field; their backups are matched by cluster UID and backup time instead.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;

@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// How long after an invariant violation a fuzzing run, a truncated scenario or a failure diagram continues, so that
-/// the violation's immediate effects are captured too.
+/// How long to keep going after an invariant violation, so that its immediate effects are captured too. This applies to
+/// fuzzing runs, to scenarios that are cut short during shrinking, and to failure diagrams.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,8 +154,8 @@ impl Report {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
-    /// Adjusts the verdict of a scenario that is marked `known to fail`. A failure is recorded as expected, and a pass
-    /// becomes a failure. An undecided verdict is unchanged.
+    /// Adjusts the verdict if the scenario is marked `known to fail`; `known` is the text of that line. A failure is
+    /// then recorded as expected, and a pass becomes a failure. `Verdict::Undecided` is left unchanged.
     #[must_use]
     pub fn with_known_failure(mut self, known: Option<&str>) -> Self {
         let Some(known) = known else { return self };

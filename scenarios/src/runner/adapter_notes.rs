@@ -27,8 +27,9 @@ pub(super) struct ThirdPartyOperatorFindings {
 }
 
 impl ScenarioRun<'_> {
-    /// Handles an exit of the operator, normally by failing the run. An operator that runs as an external program may
-    /// exit during a fault that affects it, because most operators exit when they lose their Lease or the API server.
+    /// Handles an exit of the operator by failing the run. There is one exception: an operator that runs as an external
+    /// program is allowed to exit while a fault affects it. Such an exit is normal, because most operators exit when
+    /// they lose their Lease or their connection to the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_impaired_by_fault() {
             let category = Some(CheckCategory::GetsThere);
@@ -61,8 +62,8 @@ impl ScenarioRun<'_> {
         last.take(LOG_EXCERPT_LIMITS.0).map(shown).collect()
     }
 
-    /// Returns a warning for each adapter expression that never yielded a value. Without the warning, a broken adapter
-    /// would look like an operator that does nothing.
+    /// Returns a warning for each expression in the adapter that never yielded a value. The adapter tells the harness
+    /// how to read a third-party operator's state, so a broken expression would make the operator seem to do nothing.
     pub(super) fn adapter_warnings(&self) -> Vec<String> {
         let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
         let required = all.filter(|(key, _)| *key != "read.memory");

@@ -1,6 +1,6 @@
 //! Checks expectations about data: backups, restores, point-in-time recovery and consistency between members.
 //!
-//! Invariants: restored data is compared before clients write again.
+//! Invariant: after a restore, the restored data is checked before the test clients write again.
 
 use std::cell::Cell;
 

@@ -18,8 +18,8 @@ const CLEANUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// How long after a fault the operator's watches may still be reconnecting, so that it need not be idle yet.
 const WATCH_RECONNECT_PERIOD: Duration = Duration::from_secs(15);
 
-/// Time after a fault ends in which a leader that was isolated may still step down and cause an election. etcd checks
-/// its quorum once per election timeout (1 s by default).
+/// How long after a fault ends a leader election may still happen. A leader that was isolated does not step down
+/// immediately, because etcd checks its quorum only once per election timeout (1 s by default).
 const REELECTION_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// How long the status may still show a member as not ready after a fault on that member ends. A health check that
@@ -93,8 +93,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Fails if an invariant was violated. A violation in the client history may be false: a read can see a write that
-    /// is still in flight and so not recorded yet. In that case, waits for such writes and checks again.
+    /// Fails if an invariant was violated. A violation in the client history can be a false alarm, because a read may
+    /// see a write that is still in flight and not yet recorded. So such a violation is checked again after a wait.
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
@@ -168,8 +168,9 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits out the period in which the last fault may still cause a leader election. Fails if the cluster is not
-    /// converged during that time, unless the fault explains it: members disagree, or the ready count is outdated.
+    /// Waits until the last fault can no longer cause a leader election. Fails if the cluster is not converged during
+    /// the wait. Two after-effects of a fault are tolerated: members that disagree with each other, and an outdated
+    /// ready count in the status.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
@@ -195,8 +196,8 @@ impl ScenarioRun<'_> {
         self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
-    /// Checks that, for the duration `lasting`, the cluster stays converged, no pod or member changes, and the operator
-    /// is idle. For a new cluster, the period starts when it first converges.
+    /// Checks that the cluster is stable for the period `lasting`: it stays converged, no pod or member changes, and
+    /// the operator is idle. If the cluster has never converged yet, first waits until it does.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,

@@ -1,8 +1,7 @@
-//! Injects and heals faults according to the schedule, and chooses their targets. [`chaos::faults`] implements the
-//! injection.
+//! Injects and heals faults on schedule, and chooses their targets. [`chaos::faults`] implements the injection.
 //!
-//! A scheduled fault without a target is reported and skipped. An immediate fault whose named target is missing fails
-//! the run.
+//! A fault may name a target that does not exist. If the fault was scheduled for later, it is reported and skipped. If
+//! it should start immediately, the run fails, unless the scenario is `unscripted`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -102,8 +101,8 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Retries `request` on Kubernetes errors until the world's retry timeout. Meanwhile, heals faults as they expire,
-    /// because a fault may be causing the errors.
+    /// Retries `request` on Kubernetes errors, for as long as the test environment's retry timeout allows. A fault may
+    /// be causing the errors, so faults whose time is up are healed between attempts.
     pub(super) async fn with_api_retries<T>(
         &mut self,
         request: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
@@ -279,8 +278,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can be injected into `victim`. A fault that may pick any member also requires a victim that it would
-/// affect: a running pod or, for node and data-loss faults, a pod that is scheduled on a node.
+/// Whether `fault` can be injected into `victim`. If the fault may pick any member, it must also have an effect on
+/// `victim`. For that, node and data-loss faults need a pod that has a node, and other faults need a running pod.
 fn can_inject_into(
     fault: &Fault,
     world: &dyn World,

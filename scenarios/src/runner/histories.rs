@@ -41,9 +41,9 @@ impl CompletedHistories {
     }
 }
 
-/// Decides whether test clients may delete keys and use leases. Deletes are off if the scenario verifies a
-/// point-in-time restore, because that check treats a missing key as data loss. Leases are off if the run may restore
-/// to a point in time, because leased keys may expire soon after the restore.
+/// Decides whether test clients may delete keys and use leases.
+/// - No deletes if the scenario verifies a point-in-time restore: that check treats a missing key as data loss.
+/// - No leases if the run may restore to a point in time: leased keys could expire soon after the restore.
 fn allowed_removals(request: &RunRequest) -> AllowedKeyRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
@@ -92,8 +92,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Returns the client statistics for the whole run, or `None` if it has no client traffic. If no write was ever
-    /// acknowledged, the longest stall is the run's full duration.
+    /// Returns the client statistics for the whole run, or `None` if the run has no client traffic. If no write was
+    /// ever acknowledged, `longest_stall_ms` is set to the run's full duration.
     pub(super) fn traffic_summary(&self) -> Option<HistorySummary> {
         let mut summary = self.summary;
         if summary.acknowledged == 0 {

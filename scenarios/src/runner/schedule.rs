@@ -94,8 +94,8 @@ impl FaultSchedule {
         self.lasting.iter().map(|it| it.until).min()
     }
 
-    /// Removes and returns the faults that are triggered by `now` or by the observation `observed`. Reschedules repeating
-    /// ones.
+    /// Removes and returns the faults that are due. A fault is due if its start time is `now` or earlier, or if
+    /// `observed` shows the cluster state that it waits for. A repeating fault is scheduled again.
     pub fn take_due(&mut self, now: Duration, observed: Option<&Observation>) -> Vec<Fault> {
         let taken: Vec<_> =
             self.announced.extract_if(.., |(due, _)| due.is_met(now, observed)).collect();
@@ -104,8 +104,8 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// If the same fault is already active on `victim`, postpones its end and returns `true`. The fault must not be
-    /// tracked twice, because healing the first instance would also end the second.
+    /// If the same fault is already active on `victim`, extends the active fault and returns `true`. Two separate
+    /// entries would not work, because healing the first would end the second too early.
     pub fn extend_if_active(
         &mut self,
         fault: &Fault,
@@ -137,8 +137,8 @@ impl FaultSchedule {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
-    /// Updates each network fault between two pods if either pod has been replaced. Returns `(fault, old pods, new
-    /// pods)` for each updated fault.
+    /// Finds each active network fault between two pods where either pod has been replaced, and points the fault at the
+    /// current pods. Returns `(fault, old pods, new pods)` for each such fault.
     pub fn follow_replaced_pods(
         &mut self,
         observed: &Observation,
@@ -208,8 +208,8 @@ impl FaultSchedule {
     }
 }
 
-/// Returns a key for comparing fault targets: the node name for a node fault, otherwise the pod UID. A fault between
-/// two pods has both UIDs, sorted so that the direction does not matter.
+/// Returns a key that is equal for faults with the same target. The key holds the node name for a node fault, and
+/// otherwise the pod UID. For a fault between two pods it holds both UIDs, sorted so that direction is ignored.
 fn target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own =

@@ -1,7 +1,7 @@
-//! Soak runs: generated episodes on one long-lived cluster, each followed by an idle period.
+//! Runs soak tests on one long-lived cluster. Generated steps (*episodes*) alternate with idle periods.
 //!
-//! Invariants: memory use does not grow over time. The client history is checked and discarded at least hourly, and its
-//! keys are deleted from etcd.
+//! Invariant: memory use does not grow over time. To ensure this, the recorded client operations are checked and
+//! discarded at least hourly, and the keys that they wrote are deleted from etcd.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// While a soak run idles, the simulated network uses a fast mode that supports no faults. The network leaves that mode
-/// at least this long before the next episode.
+/// An idle soak run puts the simulated network in a fast mode that cannot inject faults. The network returns to normal
+/// mode at least this long before the next generated step begins.
 const IDLE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 
 /// Longest time that a soak run idles before it checks the client history and starts a new one.

@@ -1,7 +1,8 @@
 //! Detects split brain: a member that lost its data and bootstrapped a new, empty cluster with the same IDs.
 //!
-//! Such a member lists only itself, as after a scale-down to one, but its applied index has also gone backwards. Its
-//! member list is removed from observations, so that checks and the timeline do not mistake it for the real one.
+//! Such a member lists only itself. So does the last member after a scale-down, but only in a split brain does the
+//! applied index go backwards. The split member's list is removed from observations, so that checks and the run's
+//! timeline do not mistake it for the real membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,9 @@ use chaos::Observation;
 pub(super) struct SplitBrainDetector {
     /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
     of: Option<String>,
-    /// Each member's applied index when it last listed other members, by pod UID. A drop in the index signals split
-    /// brain. A quorum recovery lowers the index too, but is not flagged because it uses a new pod.
+    /// For each pod UID, the member's applied index when its member list last included other members. If the member
+    /// later lists only itself and has a lower index, that is split brain. A quorum recovery also lowers the index, but
+    /// is not mistaken for split brain because it runs in a new pod, with a new UID.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
     found: BTreeSet<u64>,

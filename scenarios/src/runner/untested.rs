@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks `expectation`, and if it passes, marks all earlier faults as tested. `Expectation::NoViolation` is the
-    /// exception: it returns without waiting, so the faults may not have had any effect yet.
+    /// Checks `expectation`. If it passes, all earlier faults count as tested, unless the expectation is `NoViolation`.
+    /// That one passes without waiting, possibly before the faults have had any effect.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {

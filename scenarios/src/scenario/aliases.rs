@@ -2,7 +2,8 @@
 
 use chaos::faults::all_definitions;
 
-/// Pairs of a current line pattern and its older wording, with the same placeholders in order. Faults are not listed.
+/// Older wordings of scenario lines that are still accepted, as `(current pattern, older pattern)`. Both patterns have
+/// the same placeholders in the same order. This table has no entries for fault lines.
 static ALIASES: &[(&str, &str)] = &[
     // Heading
     ("inject the bug <name>", "an operator with the bug <name>"),
@@ -104,8 +105,8 @@ pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
     matches.max().map(|(_, text)| text)
 }
 
-/// Rewrites `sentence` from the pattern `form` to the pattern `alias`, keeping its slot values. Returns `None` if it
-/// does not match `form`.
+/// Rewrites `sentence`, which follows the pattern `form`, in the wording of the pattern `alias`. The values of the
+/// placeholders are kept. Returns `None` if `sentence` does not match `form`.
 fn rewrite_as_alias(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
     let literals = |pattern: &'static str| pattern.split(['<', '>']).step_by(2);
     let mut pairs = literals(form).zip(literals(alias));

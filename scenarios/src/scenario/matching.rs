@@ -137,8 +137,8 @@ fn match_sentence(
     Ok(values)
 }
 
-/// Builds the error for an invalid value of the placeholder `slot`, found at `words[at]`. If the first word is a valid
-/// start of a member target, such as `the` in `the leader`, the error points to the next word instead.
+/// Builds the error for an invalid value of the placeholder `slot`. The error normally points to `words[at]`. If that
+/// word correctly begins a two-word member target, as `the` begins `the leader`, the error points to the second word.
 fn invalid_placeholder_error(
     slot: &str,
     words: &[Word],

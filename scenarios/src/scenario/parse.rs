@@ -245,8 +245,8 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    /// Reports missing sections and empty steps. Does nothing if there are already errors, because a line that failed
-    /// to parse may be the missing part.
+    /// Reports missing sections and empty steps. Does nothing if parsing has already found errors, because a section or
+    /// step may only look missing or empty when one of its lines failed to parse.
     fn check_required_sections(&mut self, text: &str) {
         if !self.diagnostics.is_empty() {
             return;

@@ -11,7 +11,7 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 ///
 /// # Errors
 ///
-/// Fails if cron cannot space the runs evenly, including across hour and day boundaries.
+/// Fails unless `every` is a whole number of minutes that divides an hour, or of hours that divides a day.
 pub fn cron_schedule(every: Span) -> Result<String, String> {
     let millis = u64::try_from(every.duration().as_millis()).unwrap_or(u64::MAX);
     let divides = |unit, whole: u64| whole.is_multiple_of(millis) && millis.is_multiple_of(unit);

@@ -1,7 +1,7 @@
 //! Selects and prepares the "world" that a scenario runs in: simulated, partly real, or a real Kubernetes cluster.
 //!
-//! Each world has its own module: [`sim`], `serve`, `process` and `kube`. It keeps its own clock and reports events as
-//! they happen. The `World` trait is implemented in `simulated` and in `kube/world`.
+//! Each world has its own module: [`sim`], `serve`, `process` and `kube`. Each world keeps its own clock and reports
+//! events as they happen. The `World` trait is implemented in the modules `simulated` and `kube/world`.
 
 mod environment;
 mod in_process_operator;

@@ -36,8 +36,9 @@ use crate::scenario::{
 /// kubelet's crash back-off can delay the archiver pod by up to five minutes.
 const LOG_ARCHIVING_TIMEOUT_MS: u64 = 900_000;
 
-/// Milliseconds to wait for deleted pods to terminate before a quorum recovery. A terminating pod could briefly restore
-/// quorum. The operator would then treat the user's one-time approval as used, without recovering.
+/// Milliseconds to wait for deleted pods to terminate before the user approves a quorum recovery. Without the wait, a
+/// terminating pod could briefly restore quorum. The operator would then skip the recovery but still mark the approval,
+/// which is valid only once, as used.
 const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
@@ -52,8 +53,8 @@ const BACKUP_STATUS_LOSS_PROBABILITY: f64 = 0.2;
 const POD_QUOTA_PROBABILITY: f64 = 0.2;
 
 impl ScenarioGenerator {
-    /// Generates a step in which the user makes a mistake. If `deletes_pvcs` is true, the user deletes all PVCs of
-    /// running pods. Otherwise the user force-applies an invalid manifest, or the outdated original manifest.
+    /// Generates a step in which the user makes a mistake. If `deletes_pvcs` is true, the user deletes all PVCs while
+    /// the pods run. Otherwise the user force-applies a manifest that is either invalid or the outdated original.
     pub(in crate::fuzz) fn user_error_step(&mut self, deletes_pvcs: bool) -> Step {
         let (version, volume) = (self.state.version, self.state.volume);
         let mut instructions = Vec::new();
@@ -81,8 +82,8 @@ impl ScenarioGenerator {
         Step { title: "the user makes a mistake".to_owned(), instructions }
     }
 
-    /// Generates a step that backs up the cluster, deletes it with its volumes, and recreates it from the backup under
-    /// faults.
+    /// Generates a step that backs up the cluster and deletes it along with its volumes. The step then recreates the
+    /// cluster from the backup while faults are active.
     pub(in crate::fuzz) fn delete_and_restore_step(&mut self) -> Step {
         let mut instructions = self.backup_instructions();
         self.push_action(&mut instructions, DELETE.to_instruction());
@@ -160,8 +161,9 @@ impl ScenarioGenerator {
         Step { title: "point-in-time recovery".to_owned(), instructions }
     }
 
-    /// Generates a quorum recovery from a lagging member, then a point-in-time recovery. After the quorum recovery, the
-    /// backup store holds writes that the cluster has lost, and etcd reuses their revision numbers for new writes.
+    /// Generates steps that recover quorum from a lagging member, then restore to a point in time. This is a hard case
+    /// for the restore: the backup store holds writes that the lagging member never had, and after the quorum recovery
+    /// etcd gives the same revision numbers to different writes.
     pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
         if !self.can_test_restore() {
             return vec![self.quorum_loss_step(), self.final_step()];
@@ -192,8 +194,8 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Returns instructions that partition one member, so that it misses the next writes. Returns none if the cluster
-    /// has fewer than three members, and sometimes at random (see [`LAGGING_MEMBER_PROBABILITY`]).
+    /// With [`LAGGING_MEMBER_PROBABILITY`], returns instructions that partition one member so that it misses the next
+    /// writes. Otherwise, or if the cluster has fewer than three members, returns an empty list.
     fn maybe_partition_member(&mut self) -> Vec<Instruction> {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();
@@ -220,8 +222,8 @@ impl ScenarioGenerator {
         instructions
     }
 
-    /// Generates a step that destroys a majority of members with their volumes, then approves the recovery that the
-    /// status suggests.
+    /// Generates a step that destroys a majority of the members and their volumes. The simulated user then approves the
+    /// quorum recovery that the EtcdCluster's status recommends.
     fn quorum_loss_step(&mut self) -> Step {
         let mut instructions = self.majority_loss_faults();
         self.push_quorum_recovery(&mut instructions);

@@ -1,6 +1,7 @@
-//! Generates spec edits: scaling, memory limits, volume expansion, upgrades and a missing image.
+//! Generates spec edits: scaling, memory limits, volume expansion, upgrades and a switch to a nonexistent image.
 //!
-//! Invariants: the generator's desired state reflects every edit, and a bad edit is reverted in the same step.
+//! Invariants: the generator's own record of the spec is updated with every edit. A step that makes a bad edit, such as
+//! the nonexistent image, also reverts it.
 
 use rand::{Rng, seq::IndexedRandom};
 

@@ -22,13 +22,16 @@ use crate::scenario::{
     slot::SlotValue,
 };
 
-/// Wait after starting a CA rotation, in milliseconds, so that faults hit the members' restart with new certificates.
+/// First wait in a CA rotation, in milliseconds. It lasts until the members restart with their new certificates, so
+/// that the next faults hit that restart.
 const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 
-/// Extra wait in a CA rotation, in milliseconds, so that the next faults hit the members' restart without the old CA.
+/// Second wait in a CA rotation, in milliseconds. It lasts until the members restart to stop trusting the old CA, so
+/// that the next faults hit that restart.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
-/// The probability that a CA rotation step waits for the old CA's removal. Low, as the wait costs two scenarios' time.
+/// The probability that a CA rotation step also waits until the old CA is removed. It is low because simulating that
+/// wait takes as long as running two whole scenarios.
 const OLD_CA_REMOVAL_PROBABILITY: f64 = 0.25;
 
 /// Milliseconds until Kubernetes marks the pods of an unresponsive kubelet as not ready.
@@ -60,11 +63,11 @@ impl ScenarioGenerator {
         Step { title: "restarts need approval".to_owned(), instructions }
     }
 
-    /// Generates a step in which the PodDisruptionBudget blocks a rollout, because the kubelet of member 0 is stopped.
-    /// The next step heals the fault.
+    /// Generates a step in which the PodDisruptionBudget (PDB) blocks a rollout. The next step must heal the fault.
     ///
-    /// Pod 0 becomes unready, but the operator reads its container status, which stays ready. So the operator tries to
-    /// evict another pod (member 0 never restarts first). The budget sees the unready pod and denies the eviction.
+    /// The step stops the kubelet of member 0, so Kubernetes marks pod 0 unready. The operator does not notice, because
+    /// it reads the container status, which stays ready. It starts the rollout by evicting another pod (member 0 never
+    /// restarts first). The PDB already counts pod 0 as unavailable, so the eviction is denied.
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
         let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
@@ -75,8 +78,8 @@ impl ScenarioGenerator {
         Some(Step { title: "the PDB blocks an eviction".to_owned(), instructions })
     }
 
-    /// Generates a step that rotates the CA under faults, as after a key leak. Members keep restarting afterwards, so
-    /// only the final step may follow.
+    /// Generates a step that rotates the CA while faults are active, as a user would after a key leak. Members may
+    /// still be restarting when this step ends, so it must be followed directly by the scenario's final step.
     pub(in crate::fuzz) fn ca_rotation_step(&mut self) -> Step {
         let mut instructions = self.pick_random_faults(2, Duration::from_secs(20), true, false);
         self.push_action(&mut instructions, DELETE_CA_SECRET.to_instruction());

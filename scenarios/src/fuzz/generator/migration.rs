@@ -48,8 +48,8 @@ impl ScenarioGenerator {
         Step { title: "migrate out and back".to_owned(), instructions }
     }
 
-    /// Appends instructions that wait for the join to finish, remove the external members, and check that no write was
-    /// lost.
+    /// Appends the instructions that finish a migration. They wait until the operator's members have joined the
+    /// external etcd cluster, remove that cluster's original members, and check that no write was lost.
     fn push_external_member_removal(&mut self, instructions: &mut Vec<Instruction>) {
         self.has_moved = true;
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));

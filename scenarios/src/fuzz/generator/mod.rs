@@ -39,8 +39,8 @@ const REQUIRED_STABLE_PERIOD_MS: u64 = 20_000;
 /// The largest volume in generated scenarios, in GiB. Copying a full one must fit in [`CONVERGE_TIMEOUT_MS`].
 const MAX_VOLUME_GIB: u32 = 5;
 
-/// The etcd versions that generated scenarios upgrade to, in order. The 3.5 entry is a patch release that is new enough
-/// for etcd to allow the upgrade to 3.6.
+/// The etcd versions that generated scenarios upgrade to, in order. etcd supports an upgrade to 3.6 only from a recent
+/// 3.5 patch release, so such a release comes first.
 pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
     [EtcdVersion { major: 3, minor: 5, patch: 26 }, EtcdVersion { major: 3, minor: 6, patch: 17 }];
 
@@ -52,8 +52,8 @@ pub struct ScenarioGenerator {
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
     state: ScenarioState,
-    /// False while a version change may still be rolling out. The next upgrade must wait until it is true, because etcd
-    /// cannot skip a release, even if the cluster is stopped in between.
+    /// Whether the last etcd version change is known to have finished. The next upgrade is generated only when this is
+    /// true. Otherwise a member could skip a release, which etcd forbids even if the cluster is stopped in between.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
@@ -179,8 +179,8 @@ impl ScenarioGenerator {
         self.goes_back && self.can_test_restore()
     }
 
-    /// Whether a generated step may fill the database to its quota. Needs etcd 3.5.23 or later, because the operator
-    /// does not defragment older releases: defragmentation can corrupt their data.
+    /// Whether a generated step may fill the database to its quota. Recovering from that takes a defragmentation. The
+    /// operator defragments only etcd 3.5.23 or later, because older releases can corrupt their data in the process.
     pub(super) fn can_fill_database(&self) -> bool {
         let release = |it: EtcdVersion| (it.major, it.minor, it.patch);
         self.fills_up
@@ -226,8 +226,10 @@ impl ScenarioGenerator {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Whether a correct operator can survive `fault`; always true unless the fault destroys a node. A replaced node is
-    /// survivable unless volumes are node-local. One permanent loss is survivable if any node can mount any volume.
+    /// Whether a correct operator can survive `fault`. Only faults that destroy a node can make this false.
+    /// - If the node is replaced later, volumes must not be node-local.
+    /// - If the node is lost for good, it must be the first such node, and every node must be able to mount every
+    ///   volume.
     fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
         match (destroys_node(fault), fault.duration()) {
             (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
@@ -237,8 +239,8 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Picks up to `count` random faults, each delayed by at most `within`. Faults that hit a member are picked only if
-    /// `may_target_members` is true. At most one fault destroys data, and only if `may_lose_data` is true.
+    /// Picks up to `count` random faults, each delayed by at most `within`. `may_target_members` allows faults that hit
+    /// a member. `may_lose_data` allows at most one fault that destroys data.
     fn pick_random_faults(
         &mut self,
         count: usize,
@@ -272,8 +274,9 @@ impl ScenarioGenerator {
         faults
     }
 
-    /// Returns an instruction that injects fault `kind` into member `ordinal` until healed; `None` if `kind` is
-    /// disabled. The fault is delayed by 1 ms: unlike an immediate fault, a delayed one tolerates a missing pod.
+    /// Returns an instruction that injects fault `kind` into member `ordinal` until faults are healed. Returns `None`
+    /// if `kind` is disabled. The fault is delayed by 1 ms, because an immediate fault would fail the run if the
+    /// member's pod were missing.
     fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault = self.swarm.allowed_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);

@@ -1,5 +1,5 @@
-//! Predicts which cluster states and operator calls a scenario step will cause. The generator uses this to avoid faults
-//! that wait for something that never happens.
+//! Predicts which cluster states and operator calls a scenario step will cause. Some faults start only on such a state
+//! or call. The generator uses the prediction to avoid faults that would never start.
 
 use chaos::{
     faults::ScheduledFault,

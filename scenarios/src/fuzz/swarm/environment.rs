@@ -1,7 +1,6 @@
-//! Draws the simulated environment (latency, node count, clock skew and so on) from a seed.
+//! Picks random settings for the simulated environment, such as latency, node count and clock skew, from a seed.
 //!
-//! Each seed leaves about half of the settings at their default, so that one setting does not mask the effect of
-//! another.
+//! Each seed changes only about half of the settings. If all were changed, one could mask the effect of another.
 
 use rand::{Rng, seq::IndexedRandom};
 use simulator::determinism::Seed;
@@ -37,10 +36,10 @@ fn choose_or_none<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<
 }
 
 impl Environment {
-    /// Returns the factor by which to lengthen a scenario's timeouts, because pods start slowly in this environment.
+    /// Returns the factor by which to lengthen a scenario's timeouts, to allow for slow pod starts in this environment.
     ///
-    /// A timeout of a few minutes must cover about ten pod starts in a row. Each start takes `kubernetes_slowdown`
-    /// seconds, and may also wait for a cached DNS answer to expire or for a snapshot transfer.
+    /// Small delays add up, because one timeout of a few minutes must cover about ten pod starts in a row. Each start
+    /// takes `kubernetes_slowdown` seconds, and may also wait for DNS caches to expire or for a snapshot transfer.
     pub(crate) fn timeout_factor(&self) -> u32 {
         const DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());

@@ -1,9 +1,9 @@
-//! Draws random faults from a seed, using swarm testing.
+//! Picks random faults from a seed, using swarm testing (Groce et al., "Swarm testing", ISSTA 2012).
 //!
-//! Each seed disables about half of the fault kinds, because rare combinations appear only when other faults do not
-//! crowd them out (Groce et al., "Swarm testing", ISSTA 2012).
+//! Each seed disables about half of the fault kinds. The remaining kinds are then picked more often, so that otherwise
+//! rare combinations of them occur.
 //!
-//! Invariant: the same seed draws the same faults.
+//! Invariant: the same seed gives the same faults.
 
 pub(crate) mod environment;
 mod unscripted;
@@ -49,11 +49,11 @@ impl FaultGenerator {
         Self { random, allowed, kinds, unscripted }
     }
 
-    /// Draws the next fault for an unscripted (fully random) scenario, or `None` if no fault kind is enabled.
+    /// Picks the next random fault for an unscripted (fully random) scenario. Returns `None` if no kind is enabled.
     ///
-    /// Any kind passed to [`FaultGenerator::new`] may be enabled, including those that other scenarios never use
-    /// ([`is_drawn`](chaos::faults::FaultDefinition::is_drawn) is false). The fault suits any cluster size and lasts up
-    /// to 15 minutes.
+    /// The fault suits any cluster size and lasts up to 15 minutes. It may be of any kind that was passed to
+    /// [`FaultGenerator::new`]. Unlike other scenarios, unscripted ones also use the kinds whose
+    /// [`is_drawn`](chaos::faults::FaultDefinition::is_drawn) is false.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()
     }
@@ -70,8 +70,8 @@ impl FaultGenerator {
         self.random.random_bool(probability)
     }
 
-    /// Draws a fault that fires after a delay of up to `within`, or in a specific cluster state. Returns `None` if
-    /// there are no kinds to draw from.
+    /// Picks a random fault and its trigger. The trigger is either a delay of at most `within`, or the cluster reaching
+    /// a randomly chosen state. Returns `None` if no fault kind is enabled.
     pub fn draw_scheduled_fault(&mut self, within: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.draw_target();

@@ -19,8 +19,10 @@ const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
 /// The maximum duration of a fault that is slow to simulate. Long enough to trigger the 50 s and 60 s timeouts.
 const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
-/// Timeouts that faults are timed to end just before or after: the node monitor grace period (50 s), the operator's
-/// member timeout (60 s), and its learner timeout and the default toleration of an unreachable node (both 300 s).
+/// Some faults are timed to end just before or just after one of these timeouts:
+/// - 50 s: Kubernetes' node monitor grace period.
+/// - 60 s: the operator's member timeout.
+/// - 300 s: the operator's learner timeout, and a pod's default toleration of an unreachable node.
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
 /// The probability of enabling a fault kind whose `odds` are 0. Only unscripted scenarios use such kinds.

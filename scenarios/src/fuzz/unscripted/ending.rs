@@ -24,8 +24,8 @@ const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 const BACKUP_OR_STARTUP_TIMEOUT_SECS: u64 = 6 * 60;
 
 impl UnscriptedGenerator {
-    /// Appends the steps that let the cluster recover (heal faults, remove blocking annotations and quotas) and expect
-    /// it to. These steps do not approve maintenance, because the operator must make repairs without approval.
+    /// Appends instructions that heal all faults, remove blocking annotations and quotas, and expect the cluster to
+    /// recover. They do not approve maintenance, because the operator must make repairs without that approval.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push_if_valid(Instruction::Do(Action::Heal));
         self.push_if_valid(FOLLOW_URGENT_ADVICE.with_args([SlotValue::Span(Span::SECOND)]));

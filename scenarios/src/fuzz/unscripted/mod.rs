@@ -35,8 +35,9 @@ use crate::{
 /// The share of seeds that check safety only. They end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
-/// The fraction of seeds that use only a few operations on one or two fields. Some states need two specific operations
-/// in a row, which is unlikely if many other operations can come in between and undo the first.
+/// The fraction of seeds that use only a few operations, on one or two spec fields. Some states are reached only by two
+/// specific operations in a row. With many operations to pick from, a third one would usually come in between and undo
+/// the first.
 const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
@@ -162,8 +163,8 @@ impl UnscriptedGenerator {
         self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
     }
 
-    /// Appends a random wait before the next operation. Most operations start while the previous one is in progress,
-    /// and some waits outlast the operator's timeouts of one and five minutes.
+    /// Appends a random wait before the next operation. Most waits are short, so that operations overlap. A few are
+    /// long enough for the operator's one-minute and five-minute timeouts to expire.
     fn push_random_wait(&mut self) {
         let millis = match self.random.random_range(0..100) {
             _ if self.hurried > 0 => self.random.random_range(1..40) * 100,

@@ -1,5 +1,5 @@
-//! Starts some scenarios with a *prefix*: fixed instructions from the input table that lead to a state that random
-//! operations rarely reach.
+//! Gives some generated scenarios a *prefix*: a fixed opening sequence of instructions, defined in `table.yaml`. A
+//! prefix puts the cluster in a state that random operations rarely reach.
 
 use chaos::faults::Fault;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};

@@ -13,17 +13,18 @@ use crate::{
 
 type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 
-/// Returns the probability of setting `field` in the initial spec rather than by a later edit. It is higher for fields
-/// that need time to have an effect (`latent`), and lower for the others, whose edits test a rollout.
+/// Returns the probability that `field` is set in the initial spec rather than by a later edit. A `latent` field needs
+/// time to have an effect, so it is usually set at the start. Other fields are more often set later, to test a rollout.
 fn set_at_creation_probability(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
-/// How often to retry a random edit that is invalid or changes nothing. Rarely exhausted unless few fields are enabled.
+/// The maximum number of attempts to find a random edit that is valid and changes the spec. The limit is rarely
+/// reached, unless the scenario may edit only a few fields.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// A random edit picks a field with weight `BASE_FIELD_WEIGHT + probability`. This base ensures that rarely used
-/// fields, such as labels, are edited too, though less often than `size`.
+/// Added to each field's probability to get its weight when a random edit picks a field. Without it, rarely used fields
+/// such as labels would almost never be edited. They are still edited less often than `size`.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
@@ -126,8 +127,8 @@ impl SpecGenerator {
         written
     }
 
-    /// Removes any deliberately invalid value, then applies `change`. Returns the resulting merge patch, or `None` if
-    /// the spec is unchanged.
+    /// Edits the spec: first removes any invalid value that an earlier edit set on purpose, then applies `change`.
+    /// Returns a merge patch with both changes, or `None` if the spec is unchanged.
     fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
         let before = self.spec_with_invalid_value();
         self.mistake = None;
@@ -199,8 +200,8 @@ impl SpecGenerator {
         })
     }
 
-    /// Returns a patch that lets the cluster converge: it clears the invalid value, starts a stopped cluster, and
-    /// reverts a request to shrink the volumes.
+    /// Returns a patch that undoes the edits that would keep the cluster from converging. It removes any deliberately
+    /// invalid value, scales a cluster of size 0 back up, and reverts any request to shrink the volumes.
     pub(super) fn remove_convergence_blockers(&mut self) -> Option<YamlFlowMapping> {
         self.apply_change(|spec| {
             if spec.cluster_size() == 0 {
@@ -215,7 +216,7 @@ impl SpecGenerator {
     }
 
     /// Prepares the spec for recreating a deleted cluster: removes `bootstrap` and any deliberately invalid value. If
-    /// `restores` is true and the spec has a backup store, may then set random `bootstrap` fields.
+    /// `restores` is true and the spec has a backup store, the new cluster may get random `bootstrap` settings.
     pub(super) fn prepare_recreation(&mut self, restores: bool, random: &mut SmallRng) {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
@@ -285,7 +286,8 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldPathAndInputs>, random
     }
 }
 
-/// Finds a spec path that a field in `spec` requires but that is still unset. Returns a random field under that path.
+/// Returns a field that must be added to `spec` because a field that is already set depends on it. If the dependency is
+/// a whole section of the spec, picks a random field in that section. Returns `None` if nothing is missing.
 fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldPathAndInputs> {
     let mut needs = INPUT_TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;

@@ -15,8 +15,8 @@ const NO_UNREQUESTED_LOSS_INVARIANT: &str =
     "acknowledged writes are lost only at the user's request";
 const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effect later";
 
-/// How long a restore or recovery request must look rejected, with no fault active, before the checks treat it as
-/// rejected. Until then the operator may still be finishing a check or a retry.
+/// How long a restore or recovery request must look rejected before the checks treat the rejection as final. No fault
+/// may be active during that time. The delay lets the operator finish a check or a retry that is in progress.
 const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
@@ -142,7 +142,8 @@ pub(crate) struct RecoveryObservation<'a> {
     pub(crate) last_write: Option<Duration>,
 }
 
-/// The user's open requests that permit losing acknowledged writes. [`RecoveryRequestKind`] lists the kinds of request.
+/// The user's unfinished requests that may legitimately lose acknowledged writes, such as a restore.
+/// [`RecoveryRequestKind`] lists the kinds of request.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryRequests(Vec<RecoveryRequest>);
 
@@ -165,14 +166,14 @@ impl RecoveryRequests {
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
-    /// Stops requiring that any requested recovery preserves a minimum revision. Called when a fault destroys data,
-    /// because the copies that held that revision may now be gone.
+    /// Drops each request's minimum revision, which is the revision up to which writes must survive the recovery.
+    /// Called when a fault destroys data, because the fault may have destroyed the last copy of those writes.
     pub(crate) fn clear_min_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or carried out, based on `seen`. A request that was carried out is kept until the
-    /// next acknowledged write, because only that write reveals whether the request lost data.
+    /// Marks requests as rejected or carried out, based on `seen`. A request that was carried out stays in the list
+    /// until the next acknowledged write. Any data loss is detected only then, and the request is needed to excuse it.
     pub(crate) fn update_request_states(&mut self, seen: &RecoveryObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);

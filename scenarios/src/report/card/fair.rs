@@ -1,18 +1,19 @@
 //! Selects the scenarios for a score card, which compares operators, and relaxes their expectations.
 //!
-//! Scenarios are written for the speed and status messages of this project's operator, which would be unfair to others.
-//! The relaxed scenarios are used for every operator, including this project's.
+//! The original scenarios expect the speed and status messages of this project's operator, so they would be unfair to
+//! other operators. Every operator, including this project's, is therefore scored on the relaxed scenarios.
 
 use std::time::Duration;
 
 use super::offered::{first_non_portable_line, wait_instead_of_expectation};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
-/// Added to every timeout when scoring operators. Over twice what the slowest known operator needs to add two members.
+/// The time added to every timeout when operators are scored against each other. It is more than twice the time that
+/// the slowest known operator needs to add two members.
 const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
 
-/// Replaces [`TIMEOUT_EXTENSION`] in scenarios that destroy data. It is longer because an operator may wait for five
-/// container restarts (150 s) before it repairs a member.
+/// The time added to each timeout in a scenario that destroys data. It is longer than the usual [`TIMEOUT_EXTENSION`],
+/// because an operator may wait for five container restarts (150 s) before it repairs a member.
 const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
 
 /// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow to run in real time.

@@ -1,6 +1,7 @@
-//! Removes the scenario lines that an operator does not support, according to its adapter's `cannot` list.
+//! Removes the scenario lines that an operator does not support. They are listed under `cannot` in the operator's
+//! adapter, the file that describes the operator to the harness.
 //!
-//! Invariant: a line is only skipped if the rest of the scenario makes sense without it. Every skipped line is
+//! Invariant: a line is removed only if the rest of the scenario makes sense without it. Every removed line is
 //! reported.
 
 use chaos::{
@@ -19,11 +20,12 @@ const DOWNGRADE_FEATURE_TEXT: &str = "downgrades";
 const DELETE_PVCS_FEATURE_TEXT: &str = "volumes deleted with it";
 const RETAIN_PVCS_FEATURE_TEXT: &str = "volumes stay when it is deleted";
 
-/// The longest wait that is inserted in place of a status check that a third-party operator cannot support. The wait
-/// gives that operator time to start working before the next step.
+/// If a third-party operator does not support a status check, the check is replaced by a wait of at most this length.
+/// The wait gives the operator time to start working before the next step.
 const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 
-/// The scenario actions that work with any etcd operator, each with the change, if any, that the adapter must define.
+/// The scenario actions that work with any etcd operator. An action that is paired with a `ClusterChange` also needs
+/// the operator's adapter to define how to make that change.
 const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
@@ -81,10 +83,10 @@ fn required_adapter_change(action: &UserAction) -> Option<Option<ClusterChange>>
     PORTABLE_ACTIONS.iter().find(|(words, _)| *words == action.row.words).map(|(_, change)| *change)
 }
 
-/// Removes the lines of `scenario` that the operator described by `adapter` does not support.
+/// Removes the lines of `scenario` that the operator under test does not support. `adapter` describes that operator.
 ///
 /// # Errors
-/// Fails if the scenario makes no sense without one of those lines.
+/// Fails if an unsupported line cannot be removed, because the rest of the scenario depends on it.
 pub fn reduce_to_supported(
     adapter: &Adapter,
     scenario: &Scenario,

@@ -1,7 +1,7 @@
 //! An operator's score card: the result of each run, and a summary per check category.
 //!
-//! Invariant: a run that the test environment cannot complete does not count as a failure to converge. Any invariant
-//! violations before the run stopped still count.
+//! Invariant: if a limit of the test environment stops a run, the operator is not scored as failing to converge.
+//! Violations that were found before the run stopped still count against the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -62,8 +62,8 @@ pub struct LoggedPlans {
 }
 
 impl LoggedPlans {
-    /// Returns the plans in `new` whose action makes the API call `call`, oldest first. If there are none, returns
-    /// `previous` if its action makes that call.
+    /// Returns the plans that may have caused the API call `call`, oldest first. These are the plans in `self.new`
+    /// whose action makes that call. If there are none, `self.previous` is considered instead.
     #[must_use]
     pub fn plans_causing(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();

@@ -43,8 +43,8 @@ pub enum PodRole {
 }
 
 impl ClusterSnapshot {
-    /// Builds a snapshot from `observed` and `made`, the operator's calls since the previous snapshot. Also consumes
-    /// the operator's plans logged on this thread.
+    /// Builds a snapshot from `observed`. `made` counts the operator's calls since the previous snapshot. The plans
+    /// that the operator has logged on this thread are moved out of their buffer and into the snapshot.
     #[must_use]
     pub fn from_observation(observed: &Observation, made: Option<&CallCounts>) -> Self {
         let resource = observed.resource.as_ref();

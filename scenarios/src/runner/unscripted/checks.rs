@@ -22,8 +22,8 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An expectation is skipped as impossible once polling has returned [`ExpectationProgress::DeadEnd`] for this long. The value
-/// must exceed one minute, because the operator waits that long after quorum loss before it recommends a recovery.
+/// How long an expectation must look impossible ([`ExpectationProgress::DeadEnd`]) before it is skipped. This must
+/// exceed one minute, because the operator waits that long after quorum loss before it recommends a recovery.
 const SKIP_AS_IMPOSSIBLE_AFTER: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
@@ -175,10 +175,10 @@ impl ScenarioRun<'_> {
         self.why_unrecoverable(observed, resource).map(DeadEnd)
     }
 
-    /// Returns why the data cannot be recovered from the members' volumes, or `None` if it can.
-    ///
-    /// There are two such cases. Either no volume has data, or only learners have data and the status recommends
-    /// restoring a learner's database file, which the simulator cannot do.
+    /// Returns why the data cannot be recovered from the members' volumes, or `None` if it can. The reasons are:
+    /// - No volume has data.
+    /// - Only learners have data, and the status recommends restoring a learner's database file. The simulator cannot
+    ///   perform such a restore.
     fn why_unrecoverable(
         &self,
         observed: &Observation,
@@ -330,7 +330,8 @@ fn is_blocked_by_missing_store(object: &Value) -> bool {
         && spec_and_status_minor_versions(object).is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Returns `Waiting` for a stuck operator. The text names only a condition's reason, so that equal causes read alike.
+/// Returns `Waiting` with a message that the operator is stuck. The message includes the reason of the `Degraded` or
+/// `Progressing` condition but no details, so that failures with the same cause have the same text.
 fn operator_stuck_result(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

@@ -1,8 +1,8 @@
 //! Runs unscripted scenarios, whose actions may overlap in any way. The [oracles](crate::oracles) check the result.
 //!
-//! An action that is impossible in the current state is skipped. Client traffic keeps running through quorum loss, but
-//! stops during requests that may lose writes, such as a restore. It then resumes with a new operation history. One
-//! extra client never stops (see `oracles::ledger`), so that writes lost during such a request are still detected.
+//! An action that is impossible in the current state is skipped. Test clients keep running through quorum loss. They
+//! stop while a request that may lose writes, such as a restore, is in progress, and then start a new operation
+//! history. One extra client never stops (see `oracles::ledger`), so that writes lost in that gap are still detected.
 
 mod checks;
 mod requests;

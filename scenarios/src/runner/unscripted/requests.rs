@@ -139,15 +139,16 @@ impl ScenarioRun<'_> {
             .min_revision_from_user_target(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// Returns the user's requested `revision` as the minimum that a restore must reach. Returns `None` if a quorum
-    /// recovery has happened, because revision numbers are then reused and no longer identify writes.
+    /// Returns `revision`, the user's restore target, as the revision up to which all writes must survive the restore.
+    /// Returns `None` after a quorum recovery: etcd then reuses revision numbers, so they no longer identify writes.
     fn min_revision_from_user_target(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinSurvivingRevision { revision, because: "the user asked for revision" })
     }
 
-    /// Returns the revision that must survive if the volumes of cluster `uid` are reused: that of the last acknowledged
-    /// write. Returns `None` if `uid` is not the most recent cluster, or if some of its data was destroyed.
+    /// Returns the revision that must survive if a new cluster reuses the volumes of cluster `uid`. This is the
+    /// revision of the last acknowledged write. Returns `None` if `uid` is not the most recent cluster, or if a fault
+    /// destroyed some of that cluster's data.
     fn min_revision_on_reused_volumes(&self, uid: &str) -> Option<MinSurvivingRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;

@@ -62,8 +62,9 @@ impl OracleState {
         self.last_acked_write_sent_at().is_some_and(|at| at + SERVING_IF_WRITTEN_WITHIN > now)
     }
 
-    /// Whether the operator has rejected the requested restore, which must then never start. True for the reason
-    /// `RestoreRejected`. Also true for `RestorePending`, once a grace period ends or if the target is in the future.
+    /// Whether the operator has rejected the requested restore. A rejected restore must never start later.
+    /// - If the `Degraded` reason is `RestoreRejected`, the restore counts as rejected immediately.
+    /// - If it is `RestorePending`, it counts after a grace period, or immediately if the target is in the future.
     fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
         let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
@@ -127,8 +128,8 @@ impl OracleState {
     }
 }
 
-/// Reads the UID, etcd cluster ID and recovery count from the EtcdCluster `object`. If only the ID or the count differs
-/// from `before`, a restore or quorum recovery has happened, and `since` is set to `now`.
+/// Reads the UID, etcd cluster ID and recovery count from the EtcdCluster `object`, and compares them with `before`.
+/// The same UID with a new ID or count means a restore or quorum recovery. The result's `since` is then `now`.
 fn data_lineage_from_status(
     object: &Value,
     before: &DataLineage,

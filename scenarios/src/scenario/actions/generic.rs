@@ -123,8 +123,8 @@ fn validate_and_track_manifest(
     Ok(())
 }
 
-/// Default fields for the actions that run commands recommended by status conditions. Such a command can lose data at
-/// any time, so these actions are valid only in scenarios marked `unscripted`, whose checks allow for that loss.
+/// Default fields for the *advice* actions, which run the commands that status conditions recommend. Such a command may
+/// lose data at any time. Only `unscripted` scenarios tolerate that loss, so only they may use these actions.
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
 

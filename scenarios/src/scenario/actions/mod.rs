@@ -40,7 +40,7 @@ pub struct ActionDefinition {
     pub also: Option<&'static str>,
     /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,
-    /// Validates the action against the scenario's state at this line, and updates that state.
+    /// Checks that the action is valid in the state that the scenario's earlier lines lead to, then updates that state.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
-//! The line patterns that are valid inside a scenario step: one for each user action in
-//! [`actions`](crate::scenario::actions), plus those that start a step, wait, or schedule and end faults.
+//! The line patterns that are valid inside a scenario step. There is one for each user action in
+//! [`actions`](crate::scenario::actions). The remaining patterns start a step, wait, schedule a fault or end faults.
 
 use std::sync::LazyLock;
 

@@ -1,6 +1,6 @@
 //! Creates and cleans up the namespace of a scenario run.
 //!
-//! Invariant: an existing namespace is kept, and only the objects that the run created are removed from it.
+//! Invariant: a namespace that existed before the run is never deleted. Only the run's own objects are removed from it.
 
 use std::{collections::BTreeSet, time::Duration};
 

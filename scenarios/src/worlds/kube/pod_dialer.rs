@@ -211,8 +211,8 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
     addresses.filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port))).collect()
 }
 
-/// Detects whether pod IPs are reachable from this machine. They are if etcd responds at `pod`, or if the connection is
-/// actively refused. A successful TCP connect is not enough, because some gateways accept every connection.
+/// Detects whether this machine can reach pod IPs directly, by connecting to `pod`. A reply from etcd or a refused
+/// connection both mean yes. An accepted connection alone proves nothing, because some gateways accept them all.
 async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
         Ok(Ok(_)) if is_etcd_responding(pod).await || serves_metrics(pod).await => {

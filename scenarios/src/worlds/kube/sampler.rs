@@ -19,7 +19,8 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Timeout for reading the status and the pods once. If the two reads are further apart, comparing them is unreliable.
+/// Timeout for one sample, which reads both the EtcdCluster status and the pods. The status is compared with the pods,
+/// so the two reads must be close together in time.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.

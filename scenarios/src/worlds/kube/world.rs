@@ -106,8 +106,8 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the IPs to block in order to isolate the member at `own`: those of the other pods in the namespace, the
-    /// operator and this machine.
+    /// Returns the IPs to block in order to isolate the member whose IP is `own`. These are the IPs of the other pods
+    /// in the namespace, of the operator, and of this machine.
     fn ips_to_block_for_partition(&self, own: IpAddr) -> Vec<IpAddr> {
         let addresses = self.dialer.pod_uids_and_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();

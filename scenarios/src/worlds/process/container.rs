@@ -1,7 +1,7 @@
 //! Starts, monitors and signals one process in a pod's namespaces, and captures its output.
 //!
-//! Invariants: the process is PID 1 of its own PID namespace, as in a real container (etcd exits differently as PID 1).
-//! Its PID is never used after it has been reaped.
+//! Invariants: the process is PID 1 of its own PID namespace, as in a real container. This matters because etcd exits
+//! differently as PID 1. Once the process has been reaped, its PID is never used again.
 
 use std::{
     collections::{BTreeMap, VecDeque},

@@ -78,8 +78,8 @@ fn etcd_version(reference: &str) -> Option<&str> {
     })
 }
 
-/// Returns the container's `command` followed by its `args`, or just etcd if both are empty. The official etcd image
-/// has no entrypoint, so `args` without a `command` must name the executable.
+/// Returns the container's `command` followed by its `args`. If both are empty, returns the path of etcd. If only
+/// `args` is set, its first element is the executable, because the official etcd image has no entrypoint.
 pub(super) fn container_command_line(container: &Container) -> Vec<String> {
     let argv: Vec<_> = container.command.iter().chain(&container.args).cloned().collect();
     if argv.is_empty() { vec![ETCD_PATH.to_owned()] } else { argv }

@@ -81,7 +81,8 @@ impl ObservationQueue {
 }
 
 impl ProcessRuntime {
-    /// Creates a runtime with no pods. Container output goes to `trace`. Exits and probe results notify `wake`.
+    /// Creates a runtime with no pods. Container output goes to `trace`. `wake` is notified whenever a container exits
+    /// or a probe finishes.
     ///
     /// Only one `ProcessRuntime` may exist at a time. Call this inside the tokio runtime that should run the probes.
     #[must_use]

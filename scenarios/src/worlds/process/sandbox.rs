@@ -24,8 +24,8 @@ use super::{address::CLUSTER_DNS_IP, dns::DnsServer, network, permission::Sandbo
 
 pub(super) const SUPERVISOR_PID_ENV: &str = "SCENARIOS_SUPERVISOR_PID";
 
-/// Mount point of the sandbox's private tmpfs. A temporary directory would be left behind if the run were killed, so
-/// the tmpfs covers `/sys/bus`, which exists on every Linux system and which no run needs.
+/// Mount point of the sandbox's private tmpfs. `/sys/bus` is used because it exists on every Linux system and no run
+/// needs its contents. A temporary directory is not used, because it would be left behind if the run were killed.
 const TMPFS_MOUNT_POINT: &str = "/sys/bus";
 
 /// A handle that proves this process runs in private Linux namespaces. See [`enter_sandbox`](super::enter_sandbox).
@@ -74,7 +74,8 @@ fn exit_when_supervisor_dies(supervisor: u32) -> Result<(), SandboxError> {
     if parse_parent_pid(&stat) == Some(supervisor) { Ok(()) } else { Err(SandboxError::Orphan) }
 }
 
-/// Parses the parent PID, the fourth field of `/proc/PID/stat`. The second field may contain spaces and parentheses.
+/// Parses the parent PID, the fourth field of `/proc/PID/stat`. Fields are counted from the end of the second field,
+/// the command name, because that name may contain spaces and parentheses.
 fn parse_parent_pid(stat: &str) -> Option<u32> {
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
@@ -97,8 +98,8 @@ fn remount(target: &str, flags: MsFlags) -> io::Result<()> {
     Ok(mount(None::<&str>, target, None::<&str>, flags, None::<&str>)?)
 }
 
-/// Makes libc resolve names only through the cluster DNS, by mounting over `resolv.conf` and `nsswitch.conf`. The
-/// host's `nsswitch.conf` could send queries to a resolver daemon on the host instead.
+/// Makes libc resolve names only through the cluster DNS, by mounting new files over `resolv.conf` and `nsswitch.conf`.
+/// `nsswitch.conf` is replaced because the host's copy could send queries to a resolver daemon on the host.
 fn use_cluster_dns(disk: &Path) -> io::Result<()> {
     let settings = [
         ("/etc/resolv.conf", resolv_conf(&["svc.cluster.local", "cluster.local"])),

@@ -85,7 +85,8 @@ fn create_namespaces() -> Result<(), SandboxError> {
         })
 }
 
-/// Retries `attempt` for about 100 ms while it fails with `EINVAL`, which means that another thread is still exiting.
+/// Retries `attempt`, a call to `unshare`, for about 100 ms while it fails with `EINVAL`. That error means that the
+/// process still has a second thread, which has not finished exiting.
 #[expect(clippy::disallowed_methods, reason = "nothing is simulated yet")]
 fn retry_until_single_threaded(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
     for _ in 0..100 {
@@ -127,8 +128,9 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Sends `signal` to the process `command`, and sets an alarm for killing it after `KILL_DELAY_SECONDS`. If the process
-/// has no handler for `signal`, kills it immediately: as PID 1 of its namespace, it would ignore the signal.
+/// Sends `signal` to the process `command`, and sets an alarm to kill the process after `KILL_DELAY_SECONDS`. A process
+/// with no handler for `signal` is killed immediately instead. It is PID 1 of its namespace, and Linux does not deliver
+/// a signal to PID 1 unless there is a handler.
 fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
     if !has_signal_handler(command, signal) {
         return kill(command, Signal::SIGKILL);
@@ -157,8 +159,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
     command.env(SUPERVISOR_PID_ENV, std::process::id().to_string()).spawn()
 }
 
-/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. If a signal
-/// was `forwarded` to the process, that signal is reported even if a later `SIGKILL` ended the process.
+/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. If the
+/// supervisor had `forwarded` a signal to the process, uses that signal's number, even if `SIGKILL` came afterwards.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

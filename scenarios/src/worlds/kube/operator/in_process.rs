@@ -1,6 +1,7 @@
-//! Runs this build's operator in this process, on its own Tokio runtime so that a kill stops all its tasks immediately.
+//! Runs this project's operator inside this process. The operator gets its own Tokio runtime, so that killing it stops
+//! all its tasks immediately.
 //!
-//! The operator uses real clients. Only its connections to pods go through the run's dialer, because pod IPs may be
+//! The operator uses real clients, with one change: it connects to pods through [`PodDialer`], because pod IPs may be
 //! unreachable from this machine. If a fault kills the operator during a request, it restarts after a short delay.
 
 use std::sync::{Arc, Weak};
@@ -164,7 +165,8 @@ fn kill_and_schedule_restart(operator: &Weak<InProcessOperatorState>) {
     });
 }
 
-/// Connects to etcd members through the run's pod dialer, and passes the operator's requests through the interceptor.
+/// Opens the operator's connections to etcd members, using [`PodDialer`]. Each request on these connections passes
+/// through the interceptor, which can observe it or inject a fault.
 struct InterceptingDialer {
     dialer: Arc<PodDialer>,
     tap: ClientInstrumentation,

@@ -1,6 +1,7 @@
-//! The operator under test on a real cluster: already deployed, in this process, or a child process.
+//! The operator under test on a real cluster. It is already deployed, or runs in this process or as a child process.
 //!
-//! Invariants: a local operator is not started if one is deployed. An unexpected exit is reported as a crash.
+//! Invariants: if the cluster has a deployed operator, no second one is started on this machine. An unexpected exit of
+//! the operator is reported as a crash.
 
 mod deployed;
 mod in_process;
@@ -38,8 +39,8 @@ pub(crate) enum Operator {
 }
 
 impl Operator {
-    /// Finds the deployed operator, or installs the CRD and starts a local one. The requests of an in-process operator
-    /// pass through `interceptor`.
+    /// Finds the deployed operator if `choice` is `Deployed`. Otherwise installs the CRD and starts an operator on this
+    /// machine. `interceptor` sees the operator's requests only if the operator runs in this process.
     pub(crate) async fn find_or_start(
         choice: &OperatorChoice,
         connection: &KubeConnection,
