@@ -69,8 +69,8 @@ impl RestorableRevisions {
         self.ranges.last().map(|range| *range.end())
     }
 
-    /// Returns the highest recoverable revision and its location. If a volume and the store both have it, the volume is
-    /// preferred, because recovering from a volume is faster and keeps the cluster ID.
+    /// Returns the highest revision that can be recovered, and where it is. If both a member's volume and the backup
+    /// store have that revision, picks the volume, because recovering from a volume is faster and keeps the cluster ID.
     pub(crate) fn highest_revision(&self) -> Option<(i64, RecoverySource)> {
         match self.highest_revision_in_store() > self.on_volume {
             true => Some((self.highest_revision_in_store()?, RecoverySource::Store)),

@@ -1,7 +1,7 @@
 //! Computes the status and conditions of an EtcdCluster.
 //!
-//! Invariants: every reconcile reports what it observed itself, even when etcd is unreachable. `readyReplicas` counts
-//! voters that just responded as healthy and whose container is running.
+//! Invariants: the status shows what the current reconcile observed, even when etcd is unreachable. A voter counts
+//! toward `readyReplicas` only if it just responded as healthy and its container is running.
 
 mod conditions;
 mod connections;
@@ -137,14 +137,15 @@ fn status_with_recovery_fields(
     }
 }
 
-/// Returns `status.backup` for a drill (restore test) cluster: only the result of comparing its keys with the backup.
+/// Returns `status.backup` for a temporary cluster that was restored only to test a backup (a "drill"). The status
+/// holds just the result of comparing the restored keys with the backup.
 fn drill_comparison_status(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
 }
 
-/// Counts the voters that just responded as healthy. If etcd requires a login, counts ready pods instead: the readiness
-/// probe is a linearizable read that needs no credentials.
+/// Counts the voters that just responded as healthy. If etcd refuses to answer without a login, counts the ready pods
+/// instead. Readiness is a good substitute, because its probe does a linearizable read and needs no credentials.
 fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
     let ready = match observed.membership {
         Membership::Withheld => observed.pods.values().filter(|pod| pod.ready).count(),
@@ -163,8 +164,9 @@ pub fn member_statuses(
     members::compute_member_statuses(desired, observed, &Gate::new(observed, members), now)
 }
 
-/// Returns the etcd cluster ID in hexadecimal. Once recorded, it changes only through a restore that the user requested
-/// (see [`compute_status`]); any other ID belongs to a different cluster.
+/// Returns the etcd cluster ID in hexadecimal: the ID recorded in the status, or else the one that the members report.
+/// The recorded ID comes first, because members that report another ID belong to a different cluster. Only a restore
+/// that the user requested changes the recorded ID (see [`compute_status`]).
 #[must_use]
 pub fn cluster_id(observed: &Observed) -> Option<String> {
     let known = || match &observed.membership {
@@ -262,8 +264,9 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
     status.conditions.iter().any(|it| it.type_ == AVAILABLE && it.status == "True")
 }
 
-/// Whether two statuses are equal apart from the reason and message of `Progressing`. Such a change need not be written
-/// if another step follows at once. Other changes, such as to the members, must be: later reconciles depend on them.
+/// Whether two statuses differ at most in the reason and message of the `Progressing` condition. The operator may skip
+/// writing such a change if it is about to take another step. It must write any other change, such as one to the member
+/// list, because later reconciles depend on it.
 #[must_use]
 pub fn differ_only_in_progressing(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     statuses_equal_ignoring(one, other, |status| {
@@ -298,7 +301,7 @@ fn statuses_equal_ignoring(
     rest(one) == rest(other)
 }
 
-/// Computes the status for a spec that cannot be planned: the previous status, with conditions that say what to fix.
+/// Computes the status for an invalid spec: the previous status, with conditions that tell the user what to fix.
 #[must_use]
 pub fn invalid_spec_status(
     previous: &EtcdClusterStatus,
@@ -325,8 +328,8 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
 
 /// Computes `status.lostAtIndex`: the highest commit index that any member has reported since quorum was lost.
 ///
-/// The value can still rise early in the outage, because a failing majority may commit one more entry. It is frozen
-/// once the status suggests a quorum recovery, and updated again if the user's approval of that recovery expires.
+/// The value is updated at first, because the members may commit one more entry while they fail. Updates stop once the
+/// status suggests a quorum recovery. They resume if the user approves that recovery and the approval then expires.
 fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
@@ -341,8 +344,9 @@ fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -
 
 /// Returns whether deleting the cluster now would delete or retain its PVCs, according to their owner references.
 ///
-/// Without PVCs, falls back to the policy in the status, then in the spec. `None` would be misread: a joining cluster
-/// has an ID before it has PVCs, and an ID without a policy suggests that an outdated CRD pruned the field.
+/// Without PVCs, returns the policy in the status, or else the one in the spec. This case occurs while joining an
+/// existing etcd cluster: the status has a cluster ID before any PVC exists. Returning `None` then would be wrong,
+/// because the operator takes an ID without a policy as a sign that an outdated CRD has dropped fields.
 fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
     let claims = observed.claims.values();
     let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
@@ -362,7 +366,8 @@ fn kept_volumes(observed: &Observed) -> Vec<String> {
     all.into_iter().collect()
 }
 
-/// Whether no change is in progress. A rejected spec, or work that waits for a maintenance window, counts as settled.
+/// Whether the operator has no change to the cluster in progress. A change does not count as in progress if the
+/// operator rejected it, or if it is waiting for a maintenance window.
 fn is_cluster_settled(
     desired: &Desired,
     observed: &Observed,

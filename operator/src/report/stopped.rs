@@ -1,6 +1,6 @@
 //! Reports quorum loss from the state of the pods alone, without querying etcd.
 //!
-//! Invariants: this module only ever marks members as unhealthy. A member is healthy again only once it responds.
+//! Invariant: this module can mark a member as unhealthy, but never as healthy. Only an answer from etcd proves health.
 
 use std::collections::BTreeMap;
 
@@ -73,8 +73,8 @@ pub fn quorum_lost_status(
     }
 }
 
-/// Returns the number of running voters and the number of all voters. A recreated pod counts as running only once it
-/// has served, because it may have a different volume.
+/// Returns the number of running voters and the number of all voters. A recreated pod may have a different volume,
+/// without the voter's data. So such a pod counts as running only after its member has answered requests.
 fn count_running_voters(
     identity: &ClusterIdentity,
     status: &EtcdClusterStatus,

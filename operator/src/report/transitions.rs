@@ -1,4 +1,4 @@
-//! Finds the changes between two statuses that are worth a Kubernetes event. A change of message text alone is not one.
+//! Compares two statuses and finds the changes that deserve a Kubernetes event. Ignores changes to message text alone.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -35,7 +35,8 @@ pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec
     available.into_iter().chain(degraded).chain(unused).chain(backups).chain(certificates).collect()
 }
 
-/// Reports a change of the backup condition. Its first appearance is ignored, because a new cluster has no backup yet.
+/// Returns an event if the status of the `BackedUp` condition changed. Returns none when the condition first appears,
+/// because it is normal for a new cluster to have no backup.
 fn backup_transition(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Option<Transition> {
     let (was, is) = (find_condition(before, BACKED_UP)?, find_condition(after, BACKED_UP)?);
     (was.status != is.status).then(|| transition_from_condition(is, ["BackupMissing", "BackedUp"]))
@@ -52,7 +53,8 @@ fn certificate_transition(
     (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
 }
 
-/// Builds the event for the changed condition `is`. Its reason is `good` if the status is `True`, and otherwise `bad`.
+/// Builds the event for a condition that changed. `is` is the condition's new state. The event's reason is the string
+/// `good` if the condition is now `True`, and the string `bad` otherwise.
 fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
     Transition::new(fault, if fault { bad } else { good }, &is.message)

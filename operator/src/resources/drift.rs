@@ -69,8 +69,9 @@ const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("volumes", &["name"]),
 ];
 
-/// Matches each element of `items` with the element of `candidates` that has the same Kubernetes merge key, skipping
-/// unmatched elements. `list` is the field name of both arrays. Returns `None` if that field has no merge key.
+/// Pairs each element of `items` with the element of `candidates` that has the same merge key, such as a container's
+/// `name`. Skips elements without a partner. `list` is the name of the field that holds the arrays, and determines the
+/// merge key. Returns `None` if that field has no merge key.
 pub(crate) fn pair_by_merge_key<'a>(
     list: &str,
     items: &'a Value,
@@ -134,8 +135,8 @@ const FIELDS_UNSET_WHEN_ZERO: [&str; 11] = [
 /// Label maps, in which an empty string is a real value rather than an unset field.
 const LABEL_MAP_FIELDS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
 
-/// Removes the fields of a spec that the API server drops or replaces with a default. Otherwise the live object would
-/// never match the desired one, and every reconcile would apply it again.
+/// Removes empty fields from a desired `spec`. The API server would drop such fields or fill in defaults. The live
+/// object would then never match the desired one, and every reconcile would apply the object again.
 pub(super) fn remove_unset_fields(spec: &mut Value) {
     match spec {
         Value::Object(fields) => {

@@ -1,5 +1,5 @@
-//! The PVC annotation that records which member's data a volume holds. It has everything that a new cluster needs to
-//! adopt the volume after its EtcdCluster is deleted.
+//! The PVC annotation that records which member's data a volume holds. If the EtcdCluster is deleted and its volumes
+//! are kept, the annotation has everything that a new EtcdCluster needs to adopt them.
 
 use std::{fmt, str::FromStr};
 

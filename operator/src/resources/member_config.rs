@@ -5,9 +5,9 @@
 //! - Only [`bootstrap_config_files`] writes `initial-cluster-state: new`, and only [`force_new_cluster_file`] writes
 //!   `force-new-cluster`.
 //! - The data directory is named after the member ID.
-//! - A member that has started once lists only itself in `initial-cluster`. etcd reads the `initial-*` settings only
-//!   while its data directory is empty (etcd docs, "Configuration options"). So a member that lost its data exits with
-//!   an error instead of rejoining under its old ID without its persistent state (Raft 5.2).
+//! - A member that lost its data must not rejoin under its old ID (Raft 5.2). So after its first start, a member lists
+//!   only itself in `initial-cluster`. etcd reads that setting only if the data directory is empty (etcd docs,
+//!   "Configuration options"). In that case, the member has no peer to join and exits with an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,8 +25,8 @@ use crate::{
 const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
-/// A config line that keeps a member from starting ("fences" it). The value is deliberately not a boolean, so every
-/// etcd release exits before touching its data. This works even if the user also sets `strict-reconfig-check`.
+/// A config line that keeps a member from starting ("fences" it). The setting expects a boolean, so every etcd release
+/// rejects this value and exits before touching its data. This works even if the user sets the same key too.
 const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of a YAML comment that records the UID of the member's previous pod.
 const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
@@ -51,8 +51,9 @@ pub fn config_files(
     render_files(STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
-/// Renders the config files for a cluster that also has `external` members, which this operator does not run.
-/// `initial-cluster` uses their IDs as names: their real names may not be unique, and etcd compares only the URLs.
+/// Renders the config files for a cluster that also has `external` members, which this operator does not run. In
+/// `initial-cluster`, each external member is listed under its ID, because its real name may not be unique. This is
+/// safe, because etcd compares only the URLs.
 #[must_use]
 pub fn files_with_external_members(
     desired: &Desired,
@@ -95,7 +96,7 @@ pub fn config_for_started_member(desired: &Desired, ordinal: u32, id: u64) -> St
 }
 
 /// Renders the config file that restarts a surviving member with `force-new-cluster`, to recover from quorum loss. The
-/// file also renames the member, so that etcd's member list shows when the member has started with this file.
+/// file also gives the member a new name. Once etcd lists that name, the operator knows that the file has taken effect.
 #[must_use]
 pub fn force_new_cluster_file(
     desired: &Desired,
@@ -111,8 +112,9 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Records `pod`, the UID of a member's pod before a quorum recovery, in a comment in each config file. A pod with that
-/// UID predates the new file. The operator cannot ask etcd for this, because the member serves no requests.
+/// Adds a comment to each config file with `pod`, the UID of the member's pod before a quorum recovery. While the pod
+/// still has that UID, the operator knows that the pod is older than the new file. The operator cannot learn this from
+/// etcd, because the member serves no requests.
 #[must_use]
 pub fn with_previous_pod_uid(
     mut files: BTreeMap<String, String>,
@@ -180,7 +182,8 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// Returns the config `files` with their etcd settings replaced by those in `live`. Used while a rollout is deferred.
+/// Returns the config `files`, but with the etcd settings of the existing files (`live`). Used while a rollout is
+/// postponed, because pods with the old template need settings that work with that template.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,
@@ -270,9 +273,10 @@ pub(super) fn format_initial_cluster(
 
 /// Renders the config lines that all members share. They take effect at a member's next start.
 ///
-/// `max-learners` is written even for etcd 3.5, which ignores the key, so that it is present after an upgrade. Each
-/// member checks a new learner against its own limit. A member without the key could reject a learner that the others
-/// accept, and disagree on the membership forever (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
+/// etcd 3.5 ignores `max-learners`, but the key is written anyway, so that all members have the same limit after an
+/// upgrade. The limits must match, because each member checks a new learner against its own limit. If one member
+/// rejected a learner that the others accept, they would disagree on the membership forever
+/// (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
 pub(super) fn shared_config_lines(desired: &Desired) -> String {
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
@@ -284,10 +288,10 @@ pub(super) fn shared_config_lines(desired: &Desired) -> String {
 }
 
 /// Returns the config entry that turns etcd's compact hash check (corruption detection) on or off. The entry is a flag
-/// before etcd 3.6 and a feature gate from 3.6 on, which rejects a file that has both.
+/// before etcd 3.6, and a feature gate from 3.6 on. etcd 3.6 rejects a file that has both forms.
 ///
-/// This check is used because it identifies the member that differs from the majority. etcd's startup corruption check
-/// cannot tell which of two members is corrupt, so it could keep the healthy one from starting.
+/// The operator uses this check because it identifies the member that differs from the majority. etcd's other check, at
+/// startup, cannot tell which of two members is corrupt, so it could keep the healthy one from starting.
 fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String)> {
     let is_on = desired.options.compact_hash_check?;
     let is_on = is_on && desired.version.is_compact_hash_check_safe();

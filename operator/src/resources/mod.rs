@@ -1,6 +1,6 @@
 //! Renders the Kubernetes objects of a cluster.
 //!
-//! Invariants: rendering is a pure function of the desired state and the plan. The same input gives the same bytes.
+//! Invariant: rendering has no side effects. The same desired state and planned changes always give identical objects.
 
 pub mod backup;
 pub mod drift;
@@ -50,8 +50,8 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace, duplicate members would start there and connect to the peers of the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that records which set of default etcd settings a cluster was created with, such as `bounded`. For
-/// etcd's built-in defaults, only the PVCs are annotated, and not the StatefulSet or ConfigMap.
+/// The annotation that names the set of default etcd settings that a cluster was created with, such as `bounded`. It is
+/// set on the StatefulSet, ConfigMap and PVCs. With etcd's built-in defaults, it is set only on the PVCs.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
@@ -95,8 +95,11 @@ pub fn config_map(desired: &Desired, files: &BTreeMap<String, String>) -> Value 
 
 /// Renders the PodDisruptionBudget that keeps evictions from breaking quorum.
 ///
-/// For `voters`, pass the current or the desired voter count, whichever is larger, to protect a shrinking cluster too.
-/// With one or two voters, the budget allows one eviction, even though it causes an outage, so that drains can finish.
+/// Pass the larger of the current and the desired voter count as `voters`, so that a shrinking cluster is protected
+/// too.
+///
+/// With only one or two voters, any eviction breaks quorum. As an exception, the budget still allows one eviction then,
+/// because a node drain could otherwise never finish.
 #[must_use]
 pub fn pod_disruption_budget(desired: &Desired, voters: u32) -> Value {
     let voters = usize::try_from(voters).unwrap_or(usize::MAX);

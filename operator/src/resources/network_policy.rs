@@ -52,7 +52,8 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     })
 }
 
-/// Returns NetworkPolicy peers for `sources`, for operator pods in any namespace, and for the operator's helper pods.
+/// Returns the peers that the NetworkPolicy admits: the given `sources`, operator pods in any namespace, and the
+/// operator's helper pods, such as backup pods.
 fn with_operator_peers(sources: &[NetworkPolicyPeer]) -> Vec<Value> {
     let mut all = vec![
         json!({

@@ -78,8 +78,8 @@ pub fn template_hash(desired: &Desired) -> String {
 }
 
 thread_local! {
-    /// A cache of recent template hashes and their inputs. Every reconcile round needs the hash, and rendering the pod
-    /// each time would take an eighth of the operator's work.
+    /// A cache of recent pod template hashes, each with the desired state that it was computed from. Every reconcile
+    /// needs the hash. Without the cache, rendering pods for it would be an eighth of the operator's work.
     static HASH_CACHE: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -102,8 +102,8 @@ pub(super) fn member_pod_template(desired: &Desired) -> Value {
     template
 }
 
-/// Sets the default `podAntiAffinity` if `affinity` has none. The default is only a scheduling preference, so the pod
-/// template hash ignores it and adding it restarts no member.
+/// Sets the default `podAntiAffinity` if `affinity` has none. The default is only a scheduling preference and not worth
+/// a restart. So it is left out of the pod template hash, which decides whether members are restarted.
 fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
     const ANTI_AFFINITY_FIELD: &str = "podAntiAffinity";
     if affinity[ANTI_AFFINITY_FIELD].is_null() {
@@ -112,7 +112,7 @@ fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
 }
 
 /// Adds `kubernetes.io/os: linux` to a node selector that has no OS label, because etcd images exist only for Linux.
-/// The pod template hash ignores the added label, so adding it restarts no member.
+/// This restarts no member, because the added label is left out of the hash that identifies outdated pods.
 pub(super) fn select_linux_nodes(selector: &mut Value) {
     if selector[OS_LABEL].is_null() {
         selector[OS_LABEL] = json!("linux");
@@ -170,8 +170,9 @@ pub(super) fn scheduling_fields(pod: &PodTemplate) -> [(&'static str, Option<Val
     ]
 }
 
-/// Returns a pod security context for the restricted Pod Security Standard, overridden by the user's context in `pod`.
-/// Default user and group IDs are set only if the user gave no context, so that a platform can assign its own IDs.
+/// Returns a pod security context that meets the restricted Pod Security Standard. Fields that the user set in `pod`
+/// take precedence. If the user set any security context, no default user or group IDs are added. This lets a platform
+/// assign its own IDs.
 pub(super) fn security_context(pod: &PodTemplate) -> Value {
     let ids =
         json!({"runAsUser": NON_ROOT_UID, "runAsGroup": NON_ROOT_UID, "fsGroup": NON_ROOT_UID});
@@ -198,8 +199,8 @@ pub(super) fn insert_optional_fields<const N: usize>(
     }
 }
 
-/// Returns the anti-affinity that spreads members over nodes. It is only preferred, so that three members also run on a
-/// laptop.
+/// Returns the anti-affinity that spreads members over nodes. It is a preference and not a requirement, so that three
+/// members can still run on a single node, such as a laptop.
 fn default_anti_affinity(desired: &Desired) -> Value {
     json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
@@ -210,7 +211,8 @@ fn default_anti_affinity(desired: &Desired) -> Value {
     }]}})
 }
 
-/// Returns the default `topologySpreadConstraints`. They matter only at first scheduling: volumes then pin the zones.
+/// Returns the default `topologySpreadConstraints`, which spread the members over zones. They matter only when a member
+/// is first scheduled. After that, the member's volume ties it to one zone.
 fn default_zone_spread(desired: &Desired) -> Value {
     json!([{
         "maxSkew": 1,
@@ -263,8 +265,8 @@ pub(super) fn restricted_security_context() -> Value {
     })
 }
 
-/// Returns the etcd container's environment. The Go runtime ignores container limits, so without `GOMEMLIMIT` and
-/// `GOMAXPROCS` etcd would be OOM-killed or throttled.
+/// Returns the etcd container's environment variables. `GOMEMLIMIT` and `GOMAXPROCS` tell the Go runtime about the
+/// container's limits. Without them, the runtime would ignore the limits, and etcd would be OOM-killed or throttled.
 fn etcd_env_vars(desired: &Desired) -> Value {
     let limit = |name| desired.resources.limits.as_ref().and_then(|limits| limits.get(name));
     let memory = limit("memory").and_then(go_memory_limit);
@@ -289,8 +291,8 @@ fn go_max_procs(limit: &Quantity) -> Option<i128> {
     quantity::to_thousandths(limit).map(|amount| (amount + 999) / 1000).filter(|cores| *cores > 0)
 }
 
-/// Returns the probe path that checks only the local process. It ignores quorum and the `NOSPACE` and `CORRUPT` alarms,
-/// which a restart does not fix.
+/// Returns the HTTP path for the liveness probe, which checks only the local etcd process. Lost quorum and the
+/// `NOSPACE` and `CORRUPT` alarms do not fail the probe, because a restart would not fix them.
 fn liveness_path(desired: &Desired) -> &'static str {
     if desired.version.has_livez() {
         "/livez"
@@ -324,7 +326,8 @@ const LIVENESS_PERIOD_SECONDS: i64 = 10;
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
 /// Returns the liveness probe's `failureThreshold`. A member does not respond during defragmentation, so the threshold
-/// allows twice the time needed to defragment a full database. Clusters with etcd's own defaults get a fixed value.
+/// allows twice the time needed to defragment a full database. A cluster that uses etcd's built-in default settings
+/// instead of the operator's gets a fixed threshold.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
     const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
@@ -336,17 +339,17 @@ fn liveness_failure_threshold(desired: &Desired) -> i64 {
     }
 }
 
-/// Returns the most live data, in bytes, that a member can defragment without risking a liveness probe restart.
-/// Defragmenting this much takes half as long as the probe lets a member stay unresponsive.
+/// Returns the largest amount of live data, in bytes, that a member can safely defragment. A member does not respond
+/// while it defragments. This amount takes half of the time after which the liveness probe would restart the member.
 pub(crate) fn max_defragmentable_bytes(desired: &Desired) -> i64 {
     liveness_failure_threshold(desired) * LIVENESS_PERIOD_SECONDS / 2 * DEFRAG_BYTES_PER_SECOND
 }
 
-/// Returns the readiness probe: a member is ready if it serves linearizable reads and is not a learner (before 3.5.19,
-/// learners pass too).
+/// Returns the readiness probe. A member is ready if it serves linearizable reads and is not a learner. Before etcd
+/// 3.5.19, a learner can pass the probe too.
 ///
-/// `NOSPACE` is ignored, because a full database still serves reads and deletes. With the compact hash check on,
-/// `CORRUPT` is ignored too, because one member's alarm would fail every member's probe.
+/// The probe ignores the `NOSPACE` alarm, because a full database still serves reads and deletes. If etcd's compact
+/// hash check is on, it also ignores `CORRUPT`. Otherwise one corrupt member would make every member unready.
 fn readiness_probe(desired: &Desired) -> Value {
     let checks_hashes = desired.options.compact_hash_check == Some(true);
     let path = match (desired.version.has_livez(), checks_hashes) {

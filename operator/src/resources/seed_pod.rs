@@ -1,11 +1,11 @@
-//! The pod that creates the data directory of a new cluster's member, before the StatefulSet exists.
+//! The seed pod, which creates the data directory for a member of a new cluster before the StatefulSet exists.
 //!
-//! It runs etcd once with `initial-cluster-state: new`, unreachable for clients and peers. Members then only ever start
-//! with `existing`. A member that lost its data therefore cannot bootstrap a second cluster.
+//! The seed pod runs etcd once with `initial-cluster-state: new`, cut off from clients and peers. The member itself
+//! always starts with `existing`. So a member that later loses its data cannot bootstrap a second cluster.
 //!
-//! The pod is rendered from the members' template. It binds the PVC, so the scheduler has to place it like the member.
-//! It runs etcd rather than `etcdutl`, because some etcd images lack that program, and because it has to keep running:
-//! the scheduler ignores finished pods when it applies anti-affinity.
+//! The PVC is bound where the seed pod runs, so the pod uses the members' template and is scheduled like a member. It
+//! runs etcd rather than `etcdutl` for two reasons. Some etcd images lack `etcdutl`. And the pod must keep running,
+//! because the scheduler ignores finished pods when it applies anti-affinity.
 
 use serde_json::{Value, json};
 
@@ -21,8 +21,8 @@ use crate::cluster::{
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. The value is the
-/// member count, `/` and [`size_and_template_hash`]. If the last part is outdated, the annotation is ignored.
+/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. Its value is
+/// `MEMBERS/HASH`. The annotation is ignored once a spec edit makes `HASH` differ from [`size_and_template_hash`].
 pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The annotation with the cluster ID and PVC UID that a seed pod was created for.
@@ -70,11 +70,13 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Computes the initial member count and cluster token. `annotations` holds each PVC's `first-seed` annotation, and
-    /// `limit` is the `seed-limit` annotation, which lowers the member count.
+    /// Computes the member count and cluster token for a bootstrap attempt. `limit` is the `seed-limit` annotation,
+    /// which lowers the member count. `annotations` holds each PVC's `first-seed` annotation, which identifies the spec
+    /// that the PVC was created for.
     ///
-    /// A spec edit or a limit gives a new token, and thus new member IDs and data directory names. This prevents reuse
-    /// of an earlier attempt's directories, which may be incomplete or have another member list or etcd version.
+    /// The token changes if the spec was edited or a limit applies. Member IDs and data directory names change with it.
+    /// So the directories of an earlier attempt are not reused. They may be incomplete, or have another member list or
+    /// etcd version.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,

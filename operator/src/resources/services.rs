@@ -41,8 +41,8 @@ pub fn peer_service(desired: &Desired) -> Value {
     })
 }
 
-/// Returns the named Service ports from which Kubernetes creates SRV records for `etcdctl --discovery-srv`. The `port`
-/// numbers are arbitrary but unique, because the records of a headless Service use `targetPort` instead.
+/// Returns the named Service ports from which Kubernetes creates SRV records for `etcdctl --discovery-srv`. For a
+/// headless Service, the records contain `targetPort`. So the `port` numbers are unused, and only have to be unique.
 fn srv_discovery_ports(desired: &Desired) -> impl Iterator<Item = Value> {
     let plain = desired.allows_plaintext().then_some(("etcd-client", 12379));
     let secure = desired.tls.as_ref().map(|_| ("etcd-client-ssl", 12380));

@@ -61,8 +61,8 @@ pub(crate) const BACKED_UP_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 /// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
-/// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails unless the
-/// PVC still has the given `uid` and resource `version`, so it cannot mark a restore that has just completed.
+/// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC's
+/// `uid` or resource `version` has changed. This keeps a restore that has just completed from being marked as running.
 pub(crate) fn restore_started_patch(uid: &str, version: &str, backup: &str) -> Value {
     annotation_patch(uid, version, json!({RESTORING_ANNOTATION: backup}))
 }
@@ -101,8 +101,8 @@ pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timesta
     }})
 }
 
-/// The PVC annotation that records the highest value that `spec.storage.size` has ever had. If a PVC is larger than the
-/// spec, this value shows whether the user lowered the spec, or a user or autoresizer enlarged the PVC directly.
+/// The PVC annotation that records the highest value that `spec.storage.size` has ever had. It explains why a PVC is
+/// larger than the spec: either the user lowered the spec, or the PVC itself was enlarged by hand or by an autoresizer.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
 pub(crate) fn retain_reclaim_policy_patch() -> Value {
@@ -151,8 +151,8 @@ pub fn claim_with_owner_reference(desired: &Desired, name: String, size: &Quanti
     claim
 }
 
-/// The annotation that stops Argo CD from deleting a PVC. Argo CD prunes ownerless objects that carry an application's
-/// label.
+/// The annotation that stops Argo CD from deleting a PVC. Without it, Argo CD would prune any PVC that has the label of
+/// an Argo CD application and no owner reference.
 pub(crate) const ARGOCD_NO_PRUNE_ANNOTATION: (&str, &str) =
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false");
 
@@ -192,8 +192,8 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     }
 }
 
-/// Renders the partial PVC for server-side apply that sets the PVC's owner and records the `member` whose data it
-/// holds. The owner is the EtcdCluster, so deleting the StatefulSet by hand does not delete the data.
+/// Renders a server-side apply patch that sets a PVC's owner and records which `member` has its data there. The owner,
+/// if any, is the EtcdCluster and not the StatefulSet, so deleting the StatefulSet by hand does not delete the data.
 #[must_use]
 pub fn claim_ownership_patch(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
     let mut annotations = json!({ARGOCD_NO_PRUNE_ANNOTATION.0: ARGOCD_NO_PRUNE_ANNOTATION.1});

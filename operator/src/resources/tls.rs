@@ -216,8 +216,8 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
     Some((client.ok()?, active))
 }
 
-/// The base name of the client certificate without a common name. It is for clients that log in with a password, as
-/// JSON gateway clients must.
+/// The base of the file names for the client certificate that has no common name. Clients that log in with a password
+/// use this certificate. Clients of etcd's JSON gateway can log in only that way.
 const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.

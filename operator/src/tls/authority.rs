@@ -35,8 +35,8 @@ const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
-/// How long after publishing a new CA the operator assumes that all clients trust it. This outlasts any client
-/// certificate issued before, so even a client that loads its TLS files only at startup has had to restart.
+/// How long the operator waits before it assumes that all clients trust a new CA. By then, every client certificate
+/// from before the new CA has expired. So even a client that loads its TLS files only at startup has had to restart.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
 impl CertKeyPair {
@@ -88,8 +88,8 @@ pub(super) enum CertificateSubject<'a> {
     Server(&'a [String]),
     /// A client with this common name, which etcd uses as the user name if authentication is enabled.
     Client(&'a str),
-    /// A client without a common name, which logs in with a password. With authentication enabled, etcd's JSON gateway
-    /// accepts only such certificates.
+    /// A client that logs in with a password, so its certificate has no common name. When etcd authentication is on,
+    /// etcd's JSON gateway rejects any client certificate that has a common name.
     Nameless,
 }
 
@@ -151,8 +151,8 @@ impl RotatingCa {
         Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
-    /// Whether a scheduled CA rotation was so recent that certificates from the previous CA may still be in use. Always
-    /// false if the current and the next CA were created together, as when both are replaced by force.
+    /// Whether the CA was rotated on schedule so recently that certificates from the previous CA may still be in use. A
+    /// forced replacement is not such a rotation. It creates the current and the next CA at once, and gives `false`.
     pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
         let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)
@@ -202,8 +202,8 @@ impl CertKeyPair {
             && !has_ed25519_key(&self.certificate))
     }
 
-    /// Whether this is an operator-generated CA with an Ed25519 key, which gRPC and Java clients do not support.
-    /// User-provided CAs do not count.
+    /// Whether the operator generated this CA and gave it an Ed25519 key, as earlier releases did. gRPC and Java
+    /// clients do not support such keys. Always false for a CA that the user provided.
     fn is_legacy_ed25519_ca(&self) -> bool {
         has_ed25519_key(&self.certificate) && cluster_name_from_ca(&self.certificate).is_some()
     }
@@ -279,8 +279,8 @@ pub(super) fn generate_ca_with_key(
     Ok(CertKeyPair { certificate: params.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 
-/// Generates an ECDSA P-256 key. The random numbers come from libc, so a simulation can seed them. Fails only if no
-/// random numbers are available.
+/// Generates an ECDSA P-256 key. Takes its random numbers from libc, so that the simulator can substitute seeded ones
+/// and get the same key in every run. Fails only if no random numbers are available.
 fn generate_key() -> Result<KeyPair, TlsError> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256);
     key.map_err(|_| TlsError::Random(getrandom::Error::UNEXPECTED))

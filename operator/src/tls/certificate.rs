@@ -1,6 +1,6 @@
-//! Parses X.509 certificates and validates user-provided ones.
+//! Parses X.509 certificates, and validates the server certificate that a user provides.
 //!
-//! Invariants: clients can connect to the members with any certificate that passes validation.
+//! Invariant: if a certificate passes validation, clients can connect to the members that serve it.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
@@ -169,8 +169,8 @@ pub(super) fn valid_from(certificate: &str) -> Result<Timestamp, TlsError> {
     Timestamp::from_second(begin).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
-/// Whether the certificate has an Ed25519 key. BoringSSL (used by gRPC for Python, C++, Ruby and PHP) does not offer
-/// Ed25519 in the TLS handshake, and Netty cannot read such keys.
+/// Whether the certificate has an Ed25519 key. Some clients cannot use such keys: Netty cannot read them, and BoringSSL
+/// (used by gRPC for Python, C++, Ruby and PHP) does not offer Ed25519 in the TLS handshake.
 pub(super) fn has_ed25519_key(certificate: &str) -> bool {
     let is = inspect_leaf(certificate, |it| it.public_key().algorithm.algorithm == OID_SIG_ED25519);
     is.unwrap_or_default()

@@ -43,8 +43,8 @@ impl fmt::Debug for TlsClient {
 }
 
 impl TlsClient {
-    /// Creates a client that trusts `authorities`, expects the server name `name`, and presents `own`, if given, as its
-    /// client certificate. All members share one server certificate.
+    /// Creates a TLS client that trusts the CAs in `authorities`. `own` is its client certificate, if any. `name` is
+    /// the server name to expect. One client works for all members, because they share one server certificate.
     pub fn new(
         authorities: &[String],
         own: Option<&CertKeyPair>,

@@ -1,5 +1,5 @@
-//! Test fixtures with Ed25519 keys, which BoringSSL and Netty do not support: the certificates of earlier releases, and
-//! an external CA.
+//! Test fixtures with Ed25519 keys: certificates as earlier operator releases issued them, and an external CA. This key
+//! type needs testing because BoringSSL and Netty do not support it.
 
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, PKCS_ED25519};

@@ -1,7 +1,8 @@
-//! Overrides a spec edit that would stop requiring client certificates, while any EtcdUser logs in with a certificate.
+//! Keeps client certificates required while the cluster has EtcdUsers, even if a spec edit makes certificates optional.
+//! The edit would lock those users out, because they log in by certificate only.
 //!
-//! The override also applies until a newly started operator has read the EtcdUsers. The exception is a rollout of the
-//! edit that the previous operator process had already begun: that rollout continues.
+//! A newly started operator has not read the EtcdUsers yet, so it also holds the edit back. The exception is an edit
+//! that the previous operator process had already begun to roll out: that rollout continues.
 
 use std::sync::Arc;
 

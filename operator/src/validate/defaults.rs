@@ -1,7 +1,8 @@
 //! Finds out which set of default etcd settings a cluster was created with, and applies those defaults.
 //!
-//! An annotation records the set. Clusters from the earliest operator releases lack it, and use etcd's built-in
-//! defaults. The operator's caches may be stale, so a missing StatefulSet alone does not prove that a cluster is new.
+//! An annotation names the set. Without the annotation, a new cluster gets the latest set, and a cluster from an early
+//! operator release keeps etcd's built-in defaults. A missing StatefulSet does not prove that a cluster is new, because
+//! the operator's cache may be stale. So the ConfigMap and the status are checked too.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
@@ -17,8 +18,8 @@ use crate::{
     },
 };
 
-/// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". A missing
-/// annotation cannot mean this, because PVCs from earlier operator releases also lack the annotation.
+/// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". Leaving
+/// the annotation out would be ambiguous, because PVCs from earlier operator releases do not have it either.
 const BUILT_IN_DEFAULTS_MARKER: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
@@ -37,9 +38,9 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
-/// Returns the highest value that `spec.storage.size` has ever had. The earlier maximum is read from each PVC's
-/// annotation or, without one, from the StatefulSet's claim template. That maximum is limited to the size that the PVC
-/// requests now, so that a failed expansion that the user has reverted does not count.
+/// Returns the highest value that `spec.storage.size` has ever had. Each PVC records the highest value so far in an
+/// annotation. If a PVC has none, the size in the StatefulSet's claim template is used. The value is capped at the size
+/// that the PVC requests now, so that an expansion does not count if it failed and the user reverted it.
 fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
@@ -52,8 +53,8 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     })
 }
 
-/// Returns the image to keep running when the spec's etcd version is rejected: the one in the StatefulSet. The image
-/// name cannot be rebuilt from the running version, because each registry may have its own tag format.
+/// If the spec's etcd version is rejected, returns the StatefulSet's current image, which the members keep running. The
+/// image name cannot be derived from the running version, because each registry may have its own tag format.
 fn image_if_version_rejected(
     cluster: &EtcdCluster,
     desired: &Desired,
@@ -98,8 +99,9 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
     wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
-/// Returns the volume size in bytes from which etcd's backend quota is computed. If the spec's size was raised, the new
-/// size counts once any volume has grown to it. If it was lowered, the old size counts, as volumes never shrink.
+/// Returns the volume size in bytes from which etcd's backend quota is computed. After the user raises the size in the
+/// spec, returns the old size until at least one volume has grown. After the user lowers it, still returns the old
+/// size, because volumes never shrink.
 fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects) -> i128 {
     let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {

@@ -63,8 +63,8 @@ fn has_external_members(cluster: &EtcdCluster, desired: &Desired) -> bool {
     members.any(|it| desired.identity.ordinal_of_name(&it.name).is_none())
 }
 
-/// Checks whether reconciling can continue although the cluster's certificates are unavailable. Succeeds only if the
-/// cluster is already running without TLS.
+/// Decides whether reconciling can continue when the cluster's certificates are unavailable. Returns `Ok` if the
+/// cluster currently runs without TLS. Otherwise returns an error that says why the certificates are unavailable.
 fn check_can_run_without_tls(
     cluster: &EtcdCluster,
     certificates: &Certificates,
@@ -83,7 +83,8 @@ fn check_can_run_without_tls(
     })
 }
 
-/// Returns whether peers used TLS in the deleted cluster whose PVCs this cluster adopts, as annotated on those PVCs.
+/// For a cluster that adopts the PVCs of a deleted cluster, returns whether the deleted cluster used TLS between peers.
+/// Reads this from an annotation on the PVCs.
 fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| {

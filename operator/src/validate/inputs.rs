@@ -9,7 +9,8 @@ use crate::{
     tls::Certificates,
 };
 
-/// How the members are currently configured. Taken from the EtcdCluster's status until the members have been queried.
+/// The members' current configuration. Until the operator has queried the members, the values are taken from the
+/// EtcdCluster's status.
 #[derive(Clone, Debug)]
 pub(crate) struct CurrentMemberConfig {
     /// The Kubernetes cluster domain in the members' DNS names.

@@ -1,8 +1,8 @@
-//! Records the last valid spec in a StatefulSet annotation. Falls back to that spec if the current one is invalid, or
-//! if the API server dropped fields because an older CRD is installed.
+//! Records the last valid spec in a StatefulSet annotation, as a fallback for two cases:
 //!
-//! An invalid edit thus leaves a running cluster unchanged, and dropped fields do not turn off TLS or backups. The one
-//! exception: backups pause if the invalid edit also turns on backup encryption.
+//! - The current spec is invalid. The cluster then keeps running unchanged. As an exception, backups pause if the
+//!   invalid spec also turns on backup encryption.
+//! - An older CRD made the API server drop fields. The recorded values keep features such as TLS and backups on.
 
 use std::borrow::Cow;
 
@@ -90,8 +90,9 @@ pub(crate) fn resolve_valid_spec<'a>(
     })
 }
 
-/// Checks the spec against the validation rules that were added in later operator releases. Ignores errors that are
-/// also in `last_valid_spec`, so that an operator upgrade cannot invalidate a running cluster's spec and stop repairs.
+/// Checks the spec against the validation rules that earlier operator releases did not have. Ignores any error that
+/// `last_valid_spec` has too. Otherwise an operator upgrade could make a running cluster's spec invalid, and the
+/// operator would stop repairing that cluster.
 pub(super) fn check_newer_validation_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
@@ -114,8 +115,9 @@ fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<String> {
     windows.chain(spec.cipher_suite_conflict()).collect()
 }
 
-/// Returns the last valid cluster (`earlier`) with the backup encryption settings of the current spec (`written`).
-/// Returns `None` if `written` has no such settings or has backup-related errors, or if the result is invalid.
+/// Copies the backup encryption settings of the current spec (`written`) into the last valid cluster (`earlier`).
+/// Returns the updated copy, or `None` in any of these cases: `written` has no encryption settings, `written` has an
+/// error that affects backups, or the copy is invalid.
 fn with_current_encryption(
     written: &EtcdClusterSpec,
     earlier: &EtcdCluster,
@@ -128,8 +130,9 @@ fn with_current_encryption(
     validate_without_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups in the last valid spec (`earlier`) if only the current, invalid spec (`written`) asks for backup
-/// encryption. Returns whether it did. Otherwise, secrets that the user expects to be encrypted could leak for good.
+/// Suspends backups if the current, invalid spec (`written`) asks for encryption and the last valid spec (`earlier`)
+/// does not. Backups under `earlier` would be unencrypted, and could leak secrets that the user believes to be
+/// protected. Modifies `earlier`, and returns whether backups were suspended.
 fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
@@ -147,8 +150,8 @@ pub(crate) struct SpecForBackups<'a> {
     pub(crate) may_prune: bool,
 }
 
-/// Returns the cluster with its last valid spec, for configuring backups, and whether old backups may be deleted.
-/// Deletion is not allowed if the current spec has an error that affects backups, or if no valid spec exists.
+/// Returns the spec from which backups are configured, which is the last valid one, and whether old backups may be
+/// deleted. They must be kept if no valid spec exists, or if the current spec has an error that affects backups.
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
@@ -193,8 +196,9 @@ fn restore_pruned_fields(
     }
 }
 
-/// Whether the API server dropped fields from this object because the first operator release's CRD is installed. That
-/// CRD lacks `status.retentionPolicy`, so this checks for a bootstrapped cluster without that field.
+/// Whether the first operator release's CRD is installed, which makes the API server drop newer fields. The operator
+/// always sets `status.retentionPolicy` along with the cluster ID, but that CRD lacks the field. So this checks for a
+/// status that has a cluster ID and no retention policy.
 fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())

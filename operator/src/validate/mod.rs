@@ -262,8 +262,9 @@ pub(crate) fn image_repository(image: &str) -> &str {
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for running etcd version `runs`, which is normally `image` with the tag `v{runs}`. If `runs` is
-/// the spec's version (`target`), a tag or digest already in `image` is kept, as registries tag releases differently.
+/// Returns the image for etcd version `runs`. This is normally `image` with the tag `v{runs}`. As an exception, if
+/// `runs` equals the spec's version (`target`), any tag or digest in `image` is kept, because the user's registry may
+/// have its own tag format.
 fn image_for_version(
     image: &str,
     target: EtcdVersion,

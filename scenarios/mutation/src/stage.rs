@@ -1,7 +1,7 @@
-//! Runs test commands against the mutants that no earlier stage of mutation testing has caught.
+//! Runs one stage of mutation testing: tries test commands on the mutants that no earlier stage has caught.
 //!
-//! Each command first runs unmutated and logs the mutants that would have changed the value of a condition. Only those
-//! mutants are then tried with that command: the command is deterministic, so no other mutant can make it fail.
+//! Each command first runs with no mutant active, and logs which mutants would have changed the value of a condition.
+//! The command is then rerun only for those mutants. It is deterministic, so no other mutant could make it fail.
 
 use std::{
     collections::BTreeSet,

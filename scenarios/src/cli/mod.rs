@@ -1,6 +1,6 @@
 //! The command-line interface: subcommands, options and help text.
 //!
-//! Invariant: a printed command for reproducing a run uses only options that a user can also type.
+//! Invariant: when the program prints a command that reproduces a run, that command uses no internal options.
 
 mod args;
 pub mod commands;
@@ -144,8 +144,8 @@ pub struct CheckDeterminism {
     pub seeds: u64,
 }
 
-/// Parses a report's output path. Rejects a `.scenario` path: if the user forgets the option's value, the first
-/// scenario argument takes its place, and that file would be overwritten.
+/// Parses the output path of a report, and rejects a `.scenario` file. If the user forgets to give the path, the next
+/// argument is taken as the path. That argument is usually a scenario file, which would be overwritten.
 fn parse_report_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {

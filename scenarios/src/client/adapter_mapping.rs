@@ -82,8 +82,9 @@ pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Op
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
 
-/// Fits `observation` to another project's operator. Clears `forbidden_acts`, and any memory limit or volume size that
-/// the spec does not set. If `endpoint` has no host, fills in the address of a ready pod from `addresses`.
+/// Adjusts `observation` for testing another project's operator. Clears `forbidden_acts`. Also clears each pod's memory
+/// limit and volume size if the spec does not set them, so that the checks accept that operator's defaults. If
+/// `endpoint` has no host, uses the address of a ready pod from `addresses`.
 pub(super) fn adapt_observation(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,

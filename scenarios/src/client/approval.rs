@@ -1,6 +1,7 @@
 //! Sets the annotations with which a user approves or requests an action, such as a quorum recovery.
 //!
-//! Approvals are copied unchanged from the `kubectl annotate` command in a status condition, even if outdated.
+//! The operator asks for approval by putting a `kubectl annotate` command in a status condition. The simulated user
+//! copies the annotation from that command unchanged, even if the request is outdated by then.
 
 use chaos::{
     inspect::pods,
@@ -67,8 +68,8 @@ impl User {
     }
 }
 
-/// Extracts `KEY=VALUE` from a `kubectl annotate` command that a condition message quotes in backticks. If there are
-/// several commands, prefers the one that approves a quorum recovery, even if a restore is listed first.
+/// Finds a `kubectl annotate` command, quoted in backticks, in the status's condition messages, and returns its
+/// `KEY=VALUE`. If the status offers both a restore and a quorum recovery, picks the quorum recovery.
 fn parse_approval(status: &Value) -> Option<ApprovalAnnotation> {
     let conditions = status["conditions"].as_array()?.iter();
     conditions

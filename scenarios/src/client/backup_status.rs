@@ -15,8 +15,8 @@ use super::{
     manual_edits::ETCD_BACKUPS,
 };
 
-/// The annotation that marks an EtcdBackup as taken just before an in-place restore. Its value names the replaced etcd
-/// cluster's ID and the backup that is being restored.
+/// The annotation on an EtcdBackup that was taken just before an in-place restore. Its value identifies the restore by
+/// two things: the ID of the etcd cluster that is replaced, and the backup that replaces it.
 const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 impl User {

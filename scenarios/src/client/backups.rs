@@ -1,7 +1,7 @@
 //! Requests backups and restores, and checks their contents.
 //!
-//! Invariant: before each backup is requested, a marker key gets a new value and etcd acknowledges the write. A
-//! restored cluster without that value has therefore lost an acknowledged write.
+//! Before requesting a backup, the test writes a new value to a marker key and waits for etcd to acknowledge the write.
+//! If a cluster restored from that backup lacks the value, an acknowledged write was lost.
 
 use std::time::Duration;
 

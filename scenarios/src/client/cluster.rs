@@ -52,8 +52,8 @@ impl Cluster {
         spec
     }
 
-    /// Returns the settings of a second cluster with `size` members. Its name starts with this cluster's name, because
-    /// such overlapping names are common in a shared namespace.
+    /// Returns the settings of a second cluster with `size` members. Its name deliberately starts with this cluster's
+    /// name. Such names are common in a shared namespace, and the operator must not confuse the two clusters.
     #[must_use]
     pub fn second_cluster(&self, size: u32) -> Self {
         Self {

@@ -1,8 +1,8 @@
 //! Manages external etcd members, which the simulated user runs in a StatefulSet without an operator. Can bootstrap
 //! such members, add them to a cluster, and remove them.
 //!
-//! Test clients fall back to these members if the EtcdCluster does not answer.
-//! [`ScenarioState`](crate::scenario::state::ScenarioState) checks when each action is valid.
+//! If the EtcdCluster does not answer, the test clients connect to the external members instead.
+//! [`ScenarioState`](crate::scenario::state::ScenarioState) checks that a scenario uses these actions in a valid order.
 
 use std::time::Duration;
 
@@ -59,8 +59,9 @@ impl User {
         self.set_requested_approval(cluster).await
     }
 
-    /// Performs the manual step that the status asks for before `annotation` is set. For a member removal, orphans the
-    /// external members' pods so that nothing recreates them. For a quorum recovery or a restore, deletes those pods.
+    /// Does what a user must do to external members (those that the operator does not run) before setting the approval
+    /// `annotation`. Before approving their removal, orphans their pods, so that nothing recreates the pods. Before
+    /// approving a quorum recovery or a restore, deletes their pods.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
@@ -97,8 +98,8 @@ impl User {
         self.await_external_voters(&cluster.name, size).await
     }
 
-    /// Waits until `status.members` lists `count` external members as voters, as the docs tell users to do. An operator
-    /// that has not seen these voters might stop its own pods, and so cost the external members their quorum.
+    /// Waits until `status.members` lists `count` external members as voters, as the docs tell users to do. Until then,
+    /// the operator may not know about these voters. It might stop its own members, and leave the rest without quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
         while started.elapsed() < EXTERNAL_VOTERS_LISTED_TIMEOUT {

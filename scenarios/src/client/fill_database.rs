@@ -49,8 +49,8 @@ impl User {
         delete_and_compact(client).await.map_err(|it| etcd_error(&it))
     }
 
-    /// Makes the simulated database report `bytes` of filler data, without real writes; 0 removes the filler. Retries
-    /// while no member accepts writes, such as during restarts. Returns `false` if etcd is not simulated.
+    /// Makes the simulated database look `bytes` larger, without real writes. Pass 0 to undo this. Retries while no
+    /// member accepts writes, such as during restarts. Returns `false` and does nothing if etcd is real.
     async fn set_simulated_filler(&self, cluster: &str, bytes: u64) -> UserResult<bool> {
         let Some(simulated) = self.world.pods() else { return Ok(false) };
         let grow = |pod: &str| simulated.runtime.grow_database(NAMESPACE, pod, bytes);

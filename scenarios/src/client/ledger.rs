@@ -1,5 +1,5 @@
-//! A client that detects lost writes. It keeps updating one key with compare-and-swap, each time expecting its own last
-//! write. The client keeps running through every outage, restore and deletion of the cluster.
+//! A test client that detects lost writes. It keeps updating one key with compare-and-swap, comparing against its own
+//! last write, so a lost write fails the comparison. It runs through every outage, restore and deletion of the cluster.
 
 use std::{
     sync::{Arc, Weak},
@@ -18,7 +18,7 @@ const LEDGER_KEY: &str = "scenarios/ledger";
 const LEDGER_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
-    /// Starts a background client that detects lost writes. The client stops when the returned `Ledger` is dropped.
+    /// Starts a background client that detects lost writes. The client stops when the returned ledger is dropped.
     pub(crate) fn start_ledger(&self) -> Arc<Mutex<WriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());

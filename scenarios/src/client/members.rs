@@ -79,8 +79,8 @@ async fn query_member(
     Some((client, member))
 }
 
-/// Reads the member list. etcd serves it from local state, so a linearizable read goes first to ensure that the member
-/// has applied all earlier changes.
+/// Reads the member list from one member. etcd answers from the member's local state, which may be stale. So this first
+/// does a linearizable read, which makes the member apply all earlier changes.
 async fn read_member_list(client: &mut Client) -> Option<MemberList> {
     let count_only = GetOptions::new().with_count_only();
     let barrier = timeout(REQUEST_TIMEOUT, client.get("scenarios/barrier", Some(count_only))).await;

@@ -54,7 +54,8 @@ pub use runner_support::LeftoverObjects;
 use self::{endpoint::EtcdEndpointConnector, members::MemberClients};
 use crate::oracles::advice::SimulatedUser;
 
-/// Names of objects that the simulated user creates and whose PVCs need cleanup: the backup PVC and the external etcd.
+/// The names of the backup PVC and of the etcd StatefulSet that scenarios create without the operator. The cleanup
+/// after a run uses these names to find the PVCs that do not belong to the cluster under test.
 pub(crate) const NON_CLUSTER_PVC_OWNER_NAMES: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 

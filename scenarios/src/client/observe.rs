@@ -145,7 +145,8 @@ pub(super) fn member_statuses(
     statuses.collect()
 }
 
-/// Whether a majority of voters follow `leader`. Its own claim is not enough: a paused leader may have been replaced.
+/// Whether a majority of voters follow `leader`. Asking only the leader is not enough: after a pause, it may still
+/// claim to lead although another member has replaced it.
 fn has_quorum(leader: &StatusSnapshot, reachable: &[Option<StatusSnapshot>]) -> bool {
     let follows = |id: u64| {
         let mut all = reachable.iter().flatten();

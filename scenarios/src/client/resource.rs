@@ -48,8 +48,8 @@ impl User {
         self.image.as_deref().unwrap_or(OFFICIAL_IMAGE)
     }
 
-    /// Re-applies the cluster's original manifest like `kubectl apply --force` or a GitOps tool: if the API server
-    /// rejects it as invalid, the object is deleted and recreated.
+    /// Re-applies the cluster's original manifest, as `kubectl apply --force` or a GitOps tool would. If the API server
+    /// rejects the update as invalid, deletes the EtcdCluster and creates it again.
     pub(crate) async fn force_apply_original(&self, cluster: &Cluster) -> WorldResult {
         force_apply(&self.clusters_api(), &self.cluster_manifest(cluster)?).await
     }

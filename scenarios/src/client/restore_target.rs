@@ -18,8 +18,8 @@ const LEASED_KEY: &str = "scenarios/leased";
 const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
 const LEASE_TTL_SECS: i64 = 36_000;
 
-/// How long after recording a recovery point the test assumes that it is archived. The status cannot confirm this: it
-/// says `following: true` even while the archiver lags slightly, and is refreshed only periodically.
+/// How long the test allows for a write to reach the continuous backup. The test cannot rely on the status instead: the
+/// status is refreshed only periodically, and says `following: true` even while the backup lags slightly.
 const ASSUMED_ARCHIVING_DELAY: Duration = Duration::from_secs(45);
 
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
@@ -147,8 +147,8 @@ impl User {
         Ok(())
     }
 
-    /// After a point-in-time recovery, compares all keys with the recorded target and describes the first difference.
-    /// Returns `None` if no recovery was requested. Call this before clients write again.
+    /// Checks that a point-in-time recovery restored exactly the keys that were recorded earlier. Returns the first
+    /// difference, or `None` if the keys match or no recovery was requested. Call this before clients write again.
     pub(crate) async fn check_restore_matches_target(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone().filter(|it| it.is_awaited) else {
             return Ok(None);

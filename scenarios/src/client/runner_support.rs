@@ -18,7 +18,7 @@ use super::{
     third_party_tools, user_objects,
 };
 
-/// While verifying that acknowledged writes are readable, the client re-reads its endpoint from the status this often.
+/// How often the test client re-reads etcd's address from the cluster status while it checks for lost writes.
 const ENDPOINT_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The objects that remain after a cluster is deleted, each as `Kind/name`.
@@ -144,8 +144,9 @@ impl User {
         }
     }
 
-    /// Lets simulated hosts skip heartbeats while `fault_free` is true, to run faster. Reset it at least five seconds
-    /// before the next fault, or hosts may detect the fault late; see [`Net::rest`](simulator::net::Net::rest).
+    /// Speeds up the simulation by letting hosts skip heartbeats while `fault_free` is true. Pass `false` at least five
+    /// seconds before injecting a fault, or hosts may notice the fault late; see
+    /// [`Net::rest`](simulator::net::Net::rest).
     pub(crate) fn set_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {
             kubernetes.net().rest(fault_free);

@@ -1,4 +1,4 @@
-//! Derives a `Cause` from a failed run. Fuzzing uses causes to group duplicate failures and to recognize known bugs.
+//! Derives a [`FailureCause`] from a failed run. Fuzzing compares causes to group duplicates and recognize known bugs.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -21,7 +21,8 @@ const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
     &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, KEEPS_SAVED_WRITES_INVARIANT];
 
-/// The maximum number of words of a message that are used for grouping. Later words are details, such as object lists.
+/// How many words of a failure's message are compared to group similar failures. Later words are only details, such as
+/// lists of objects.
 const MAX_MESSAGE_WORDS: usize = 24;
 
 /// The key for grouping failed runs. Two failures with equal causes count as one bug.
@@ -143,16 +144,17 @@ impl FailureContext {
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
-    /// Returns the planner activity that took the most time, if that is at least [`STUCK_PLANNER_THRESHOLD`]. The last
-    /// activity is not used, because in a retry loop it varies by seed, so one bug would get several causes.
+    /// Returns the action or wait on which the operator's planner spent the most time, or `None` if that time is below
+    /// [`STUCK_PLANNER_THRESHOLD`]. Using the last activity instead would make one bug look like several, because a
+    /// retry loop ends at a different point with each seed.
     fn stuck_planner_activity(&self) -> Option<PlannerActivity> {
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
         (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())
     }
 }
 
-/// Parses the operator request `text`, and finds the planner rule whose action sends that kind of request. Other rules
-/// that were active at the time are ignored: they vary by seed, and would split one bug into several causes.
+/// Finds the planner rule that made the operator send the request `text`, by matching the kind of request to the rule's
+/// action. Ignores other rules that ran at the same time: they vary by seed, and would make one bug look like several.
 fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> AttributedDestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = text.split(' ').collect();

@@ -46,8 +46,8 @@ const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
-/// The label with the name of the cluster that a backup pod reads. `app.kubernetes.io/instance` cannot be used for
-/// this, because backup pods omit that label if the members' anti-affinity selects it.
+/// The label that names the cluster from which a backup pod takes its backup. The usual `app.kubernetes.io/instance`
+/// label cannot serve this purpose: it is left off backup pods if the members' anti-affinity selects it.
 pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
@@ -62,8 +62,8 @@ pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
 /// The `activeDeadlineSeconds` of agent pods. Uploading gigabytes over a slow link can take hours.
 const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
 
-/// The taints of a failed node. Agent pods tolerate them only briefly instead of the default five minutes, because a
-/// replacement can simply start over.
+/// The taints of a failed node. By default, a pod stays on such a node for five minutes. Backup agent pods are evicted
+/// sooner, because a replacement pod can simply start the work over.
 const FAILED_NODE_TAINTS: [&str; 2] =
     ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
 const FAILED_NODE_TOLERATION_SECONDS: i64 = 30;
@@ -92,8 +92,8 @@ pub struct BackupPodInputs<'a> {
     pub more: Vec<String>,
 }
 
-/// Returns the pod name for a backup attempt. The `-backup` suffix prevents a clash with the member pods of a cluster
-/// that has the same name as the backup.
+/// Returns the pod name for a backup attempt: `BACKUP-ATTEMPT-backup`. Without the suffix, the name could equal that of
+/// a member pod (`CLUSTER-ORDINAL`) if a cluster has the same name as the backup.
 #[must_use]
 pub fn backup_pod_name(backup: &str, attempt: u32) -> String {
     format!("{backup}-{attempt}-backup")
@@ -154,8 +154,8 @@ pub fn restore_pod_name(identity: &ClusterIdentity) -> String {
     format!("{}-restore", identity.name)
 }
 
-/// Renders the pod that creates the first member's data directory from a backup. The agent downloads the snapshot, and
-/// `etcdutl` from the member's image restores it.
+/// Renders the pod that creates the first member's data directory from a backup. The backup agent container downloads
+/// the snapshot. A second container then restores it, using `etcdutl` from the etcd image.
 #[must_use]
 pub fn restore_pod(
     desired: &Desired,
@@ -217,8 +217,8 @@ pub fn restore_pod(
     with_workload_identity(pod, &from.store)
 }
 
-/// Renders the container that copies a data directory into the staging volume, because etcd modifies the directory that
-/// it opens.
+/// Renders the container that copies an etcd data directory into the pod's scratch volume. etcd modifies any directory
+/// that it opens, so the restore must work on a copy to leave the original intact.
 fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value {
     let store = json!(from.store).to_string();
     let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &from.backup]);
@@ -229,8 +229,8 @@ fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value 
 
 const ETCD_SIDECAR_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// Renders an etcd sidecar that replays the copied data directory's WAL and serves the result to the agent. Its HTTP
-/// proxy is set to a closed port, so that it cannot reach the original cluster's members, which may still run.
+/// Renders an etcd sidecar that replays the WAL of a copied data directory, so that the backup agent can read the data.
+/// The original cluster may still be running. To keep the sidecar from reaching it, the HTTP proxy is a closed port.
 fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     let (clients, peers) = (ETCD_SIDECAR_PORT, ETCD_SIDECAR_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));

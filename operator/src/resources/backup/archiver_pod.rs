@@ -103,8 +103,9 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     Some(pod)
 }
 
-/// Returns the log archiver pod's labels, and removes the readiness gate from `spec` if no member Service can select
-/// them. The gate only serves to keep the pod out of those Services, and it triggers the `KubePodNotReady` alert.
+/// Returns the labels for the log archiver pod. `spec` has a readiness gate that keeps the pod unready, and thus out of
+/// the members' Services. If no such Service can select the chosen labels, removes the gate, because an unready pod
+/// triggers the `KubePodNotReady` alert.
 fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
@@ -119,8 +120,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
     agent_labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
 }
 
-/// Adds the user's pod labels to the log archiver `pod`, because an admission policy may require them. Also adds a
-/// readiness gate that keeps the pod out of Services. Returns `None` if `pod` already has all the labels.
+/// Returns the log archiver `pod` with the user's pod labels added, in case an admission policy requires them. A
+/// Service may select those labels, so a readiness gate keeps the pod unready. Returns `None` if no label is missing.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels =

@@ -19,8 +19,8 @@ const TOKEN_FILE_NAME: &str = "token";
 /// The label that a pod needs for the Azure Workload ID webhook to process it.
 const AZURE_WORKLOAD_IDENTITY_LABEL: &str = "azure.workload.identity/use";
 
-/// Runs the pod under the store's ServiceAccount. The AWS and Azure webhooks inject their own variables and token; for
-/// Google Cloud, this function adds them.
+/// Makes `pod` run under the backup store's ServiceAccount. For Google Cloud, also adds a token and its environment
+/// variable. For AWS and Azure, the cloud's own admission webhook adds those.
 pub(super) fn with_workload_identity(mut pod: Value, store: &Store) -> Value {
     let Some(name) = store.service_account_name() else { return pod };
     pod["spec"]["serviceAccountName"] = json!(name.trim());

@@ -23,9 +23,9 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate with which a member's gRPC gateway connects to that same member. It has no common name,
-    /// because etcd would run proxied requests that lack a forwarding header as the user of that name. `None` if an
-    /// earlier operator release issued the certificates.
+    /// The client certificate with which a member's gRPC gateway connects to that same member. It must have no common
+    /// name. Otherwise etcd would run a proxied request that lacks a forwarding header as the user with that name.
+    /// `None` if an earlier operator release issued the certificates.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
@@ -54,8 +54,8 @@ impl ActiveCertificates {
             || fewer(&self.peers_accepted, &next.peers_accepted)
     }
 
-    /// Returns the server certificate if an external CA signed it. Returns `None` if one of the cluster's own CAs did,
-    /// because the operator can reissue such a certificate.
+    /// Returns the server certificate if an external CA signed it. Returns `None` if one of the cluster's own CAs
+    /// signed it. Such a certificate need not be preserved, because the operator can issue a new one.
     #[must_use]
     pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);

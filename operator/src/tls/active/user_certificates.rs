@@ -1,6 +1,7 @@
 //! Issues client certificates for individual etcd users.
 //!
-//! Each is signed by the CA of the cluster's shared client certificate, because members always trust that CA.
+//! The cluster also has one client certificate that all clients can share. Members always trust the CA of that
+//! certificate, so the same CA signs the users' certificates.
 
 use jiff::Timestamp;
 
@@ -10,8 +11,9 @@ use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubjec
 impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
     ///
-    /// Uses the CA that signed the shared client certificate (`self.user`). If `signers` no longer has that CA, returns
-    /// `existing`, which stays usable: members keep trusting the old CA until the shared certificate is reissued.
+    /// Signs with the same CA as the shared client certificate (`self.user`). If that CA is no longer in `signers`,
+    /// returns `existing` unchanged. That certificate still works, because members trust the old CA until the shared
+    /// certificate is reissued.
     pub fn user_certificate(
         &self,
         name: &str,

@@ -1,4 +1,5 @@
-//! Setup shared by the commands that accept an adapter: validates options, filters scenarios and prepares the world.
+//! Shared setup for commands that accept an adapter, a file that describes the operator under test. Validates the
+//! options, selects the scenarios, and prepares the environment in which they run.
 
 use std::{path::Path, sync::Arc};
 

@@ -183,8 +183,8 @@ async fn execute_runs(
     Ok(())
 }
 
-/// Executes `run` in a child process. Returns a tuple of the index of the score card that the run belongs to, the run's
-/// result, and whether the child crashed without printing a report.
+/// Executes `run` in a child process. Returns three values: the index of the run's score card (there is one card per
+/// operator), the run's result, and whether the child crashed without printing a report.
 async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), CommandError> {
     let PlannedRun { card, args, page, scored } = run;
     let mut command = Command::new(env::current_exe().map_err(spawn_error)?);

@@ -1,7 +1,7 @@
-//! `scenarios planted`: mutation testing, which checks that the harness detects each planted operator bug.
+//! `scenarios planted`: mutation testing. Plants deliberate bugs in the operator, and checks that each is detected.
 //!
-//! Each bug is first run against a scaling scenario without faults and against generated scenarios. If none of these
-//! detects the bug, the built-in scenarios are tried.
+//! For each bug, first runs a scaling scenario without faults, then randomly generated scenarios. If none of these
+//! detects the bug, runs the built-in scenarios.
 //!
 //! Invariant: a bug only counts as detected if the unmodified operator passes the same scenario with the same seed.
 
@@ -111,7 +111,7 @@ struct BugSearch {
     passes: BTreeMap<u64, bool>,
 }
 
-/// Scenarios are numbered for the bug search: built-in ones start at this number, and lower numbers are fuzzing seeds.
+/// The number of the first built-in scenario in the bug search. Lower numbers are the seeds of generated scenarios.
 const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
 struct BugDetection {
@@ -121,8 +121,8 @@ struct BugDetection {
 }
 
 impl BugSearch {
-    /// Returns the scenario for a run number: 0 is the fault-free scaling scenario, N is generated from seed N, and
-    /// numbers from [`BUILT_IN_RUN_OFFSET`] on are built-in scenarios.
+    /// Returns the scenario with the number `run`. Number 0 is a scaling scenario without faults. Numbers from
+    /// [`BUILT_IN_RUN_OFFSET`] on select a built-in scenario. Any other number is the seed of a generated scenario.
     fn scenario_for_run(&self, run: u64) -> Scenario {
         if let Some(file) = run.checked_sub(BUILT_IN_RUN_OFFSET) {
             return self.files[file as usize].scenario.clone();

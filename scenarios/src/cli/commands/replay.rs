@@ -1,7 +1,7 @@
-//! `scenarios replay`: extracts a reproduce command from a line, saved output, a report or a scenario file, and runs
-//! it.
+//! `scenarios replay`: repeats an earlier run. Each run prints a command that reproduces it. That command can be given
+//! directly, or in saved output, a report or a scenario file.
 //!
-//! If the source includes a trace hash, the new run's hash is compared with it.
+//! If the input also has the hash of the earlier run's event trace, the new run's hash is compared with it.
 
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! `scenarios sweep`: reruns a scenario many times, injecting one fault at a different point each time. The points are
 //! just before and after each operator write, or at fixed intervals.
 //!
-//! Each failure is saved as a scenario file that reproduces it. The exception is a run that created or deleted more
-//! objects than a fault-free run: only the sweep makes that comparison, so the saved file passes.
+//! Each failure is saved as a scenario file that reproduces it, with one exception. A run also fails if it creates or
+//! deletes more objects than a run without the fault. Only the sweep checks this, so that file passes when run alone.
 
 use std::time::Duration;
 

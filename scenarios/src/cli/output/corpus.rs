@@ -1,5 +1,5 @@
-//! Renders a Markdown table of all scenarios and their latest results. The "last reproduced" column shows the code
-//! version for a run that passed, and the verdict for any other run.
+//! Renders a Markdown table of all scenarios and their latest results. If a scenario passed, its "last reproduced"
+//! column shows the version of the code that was tested. Otherwise that column shows how the run ended.
 
 use std::time::Duration;
 

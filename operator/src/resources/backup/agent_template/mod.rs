@@ -1,7 +1,7 @@
-//! Derives the labels, annotations, affinity and resources of agent pods from the members' pod template.
+//! Derives the labels, annotations, affinity and resources of backup agent pods from the members' pod template.
 //!
-//! Invariants: an agent pod is never mistaken for a member. It has the labels that a policy or service mesh may
-//! require, but never becomes ready while a Service for the members could select it.
+//! Invariant: an agent pod is never mistaken for a member. An admission policy or service mesh may require it to have
+//! some of the members' labels. If a Service could select the pod by those labels, the pod is kept unready.
 
 use std::collections::BTreeMap;
 
@@ -42,9 +42,9 @@ pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
 
 /// Returns the labels for a backup, restore or log archiver pod that runs at the same time as the members.
 ///
-/// Keeps only those user labels that a service mesh or policy may require. With a label such as `app`, the user's
-/// PodDisruptionBudget would count the pod as an unready member and block drains. Also drops every label that the
-/// members' anti-affinity selects, because the pod could then not share a node with a member.
+/// Of the user's pod labels, keeps only those that a service mesh or admission policy may require. A label such as
+/// `app` could make the user's PodDisruptionBudget count the pod as an unready member, which blocks drains. Labels that
+/// the members' anti-affinity selects are dropped too, so that the pod can share a node with a member.
 pub(super) fn labels_for_pod_beside_members(
     template: &PodTemplate,
     own: Labels,
@@ -68,8 +68,8 @@ pub(super) fn labels_for_pod_beside_members(
     beside
 }
 
-/// Returns a function that takes a pod's labels and counts how many selectors match them. The selectors are those of
-/// the affinity and topology spread constraints in `template`.
+/// Returns a function that counts how many of the members' scheduling selectors match a given set of pod labels. These
+/// are the label selectors in the affinity and the topology spread constraints of `template`.
 fn selector_match_counter(
     template: &PodTemplate,
     member: &Labels,
@@ -80,8 +80,9 @@ fn selector_match_counter(
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
-/// Returns the labels for a backup agent pod that is allowed to become ready: none that a user's Service could use to
-/// select members. Returns `None` if, with these labels, anti-affinity would keep the pod off the members' nodes.
+/// Returns labels that let a backup agent pod become ready safely. They omit every label by which a user's Service
+/// might select members. Returns `None` if omitting those labels would make the members' anti-affinity match the pod,
+/// and so keep the pod off the members' nodes.
 pub(super) fn labels_for_ready_pod(
     template: &PodTemplate,
     own: Labels,
@@ -98,15 +99,15 @@ pub(crate) fn is_mesh_label(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
-/// Whether a label key has a domain prefix, which suggests that a tool such as a service mesh reads it.
-/// `app.kubernetes.io` and `helm.sh` do not count, because those labels are commonly used in selectors.
+/// Whether a tool such as a service mesh is likely to read this label. That is assumed if the key has a domain prefix.
+/// The exceptions are `app.kubernetes.io` and `helm.sh`, because those labels are commonly used in selectors.
 fn has_tool_domain_prefix(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
 }
 
-/// Collects all label selectors in a part of a pod spec, resolving `matchLabelKeys` and `mismatchLabelKeys` with the
-/// member's labels.
+/// Adds to `found` every label selector in `part`, a fragment of a pod spec. Each key in `matchLabelKeys` or
+/// `mismatchLabelKeys` becomes part of the selector, with the value that the key has in the `member` labels.
 fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
     let selector = part.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
@@ -150,8 +151,8 @@ pub(super) fn inherited_annotations(
     template.metadata.annotations.iter().filter(move |(key, _)| !of_members(key))
 }
 
-/// Returns the affinity of the restore pod. It keeps the member's constraints, because the volume is provisioned where
-/// the pod runs. Required affinity to other members is dropped, because none exists yet.
+/// Returns the restore pod's affinity. It is copied from the member, because the member's volume is provisioned where
+/// this pod runs. Terms that require running near other members are dropped, because no member exists yet.
 pub(super) fn restore_pod_affinity(
     template: &PodTemplate,
     own: &Labels,
@@ -171,7 +172,8 @@ pub(super) fn restore_pod_affinity(
     Some(affinity)
 }
 
-/// Converts the members' required node affinity into a preferred one, because the backup volume may be on another node.
+/// Returns the members' required node affinity as a mere preference, for a backup pod. A hard requirement could make
+/// the pod unschedulable, because the backup volume may be on a node that the members cannot use.
 pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     let nodes = template.affinity.as_ref()?.node_affinity.as_ref()?;
     let required = nodes.required_during_scheduling_ignored_during_execution.as_ref()?;
@@ -180,8 +182,8 @@ pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
     Some(json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}))
 }
 
-/// Returns the resources of an agent container: the same as a member's, so that a LimitRange that admits members admits
-/// it too. As in Kubernetes, a missing request defaults to the limit.
+/// Returns the resources of a backup agent container. They are copied from the members, so a LimitRange that accepts
+/// the members also accepts the agent. As in Kubernetes, a missing request defaults to the limit.
 pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
     let limits = members.limits.clone().unwrap_or_default();
     let requests = members.requests.clone().unwrap_or_default();
@@ -194,8 +196,8 @@ pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
     json!({"requests": requested.collect::<BTreeMap<_, _>>(), "limits": limits})
 }
 
-/// Removes from `pod` the CPU and memory requests that the operator added as defaults, so that the namespace's defaults
-/// apply. Returns `None` if there are none to remove, because `members` specifies both CPU and memory.
+/// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
+/// Returns `None` if the members' resources (`members`) specify both CPU and memory, because no default was used then.
 pub(crate) fn without_default_requests(
     pod: &Value,
     members: &ResourceRequirements,
@@ -214,11 +216,11 @@ pub(crate) fn without_default_requests(
     (!defaults.is_empty()).then_some(pod)
 }
 
-/// Returns the resources for a backup agent pod: those of the members, with enough ephemeral storage for a snapshot of
-/// `snapshot` bytes. With the members' own storage limit, the kubelet would evict the pod.
+/// Returns the resources for a backup agent pod. They are the members' resources, with ephemeral storage raised to fit
+/// a snapshot of `snapshot` bytes. Otherwise the kubelet would evict the pod for exceeding the members' limit.
 ///
-/// No storage is requested if the members specify none: nodes that do not track ephemeral storage reject any such
-/// request, and the request could exceed a limit of the namespace.
+/// If the members specify no ephemeral storage, the pod requests none either. A request could exceed a limit of the
+/// namespace, and a node that does not track ephemeral storage would reject the pod.
 #[must_use]
 pub fn with_snapshot_storage(
     members: &ResourceRequirements,

@@ -36,8 +36,8 @@ impl ScenarioGenerator {
         Ok(Self { kind, kinds, all_kinds })
     }
 
-    /// Returns the options that [`ScenarioGenerator::new`] reads, as arguments of `scenarios fuzz`. Workers receive
-    /// them, and `merge` compares them between shards.
+    /// Converts the options that affect scenario generation back into `scenarios fuzz` arguments. The arguments are
+    /// passed to worker processes. `scenarios merge` also uses them to check that all shards had the same options.
     pub(super) fn command_line_args(options: &FuzzArgs) -> Vec<String> {
         let kind = options.generator.and_then(|it| it.to_possible_value());
         let kind = kind.map(|it| format!("--generator={}", it.get_name()));

@@ -1,6 +1,8 @@
-//! Recognizes failures with the same cause as a saved scenario marked `known to fail`. These do not fail a campaign.
+//! Recognizes known bugs: failures with the same cause as a saved scenario that is marked `known to fail`. Such
+//! failures do not make a fuzzing campaign fail.
 //!
-//! Each campaign reruns the marked scenarios to find their causes. A scenario that now passes thus hides no failure.
+//! Each campaign reruns the marked scenarios to learn their causes. A marked scenario that now passes yields no cause,
+//! so an outdated mark cannot hide a new failure.
 
 use super::campaign::{Campaign, worker_spawn_error};
 use crate::{
@@ -15,8 +17,9 @@ use crate::{
 };
 
 impl Campaign<'_> {
-    /// Reruns every scenario file marked `known to fail` and records its failure cause as known. Returns the runs that
-    /// did not fail as expected, to be reported as new failures, but only for the files assigned to this shard.
+    /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug. A
+    /// marked scenario that does not fail is itself reported as a new failure. Returns those runs, but only for this
+    /// shard's share of the files, so that each is reported once.
     pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();

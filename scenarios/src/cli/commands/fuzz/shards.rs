@@ -142,8 +142,8 @@ fn describe_campaign(result: &ShardResult) -> String {
     format!("{command} {} in {} shards", result.options.join(" "), result.shards)
 }
 
-/// Returns the sorted result files under `folder`. Skips unreadable subdirectories such as `lost+found`, so a shard
-/// whose result is in such a directory is reported as missing.
+/// Returns the shards' result files under `folder`, sorted. Unreadable subdirectories, such as `lost+found`, are
+/// skipped without an error. If a shard's result is in such a directory, that shard is later reported as missing.
 fn result_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {

@@ -1,6 +1,6 @@
 //! The state that `scenarios soak --resume` continues from: the totals so far, and the worst failure.
 //!
-//! Invariant: time is added to the saved total only after the client operations of that period have been checked.
+//! Invariant: the saved run time includes only periods whose client operations have already been checked for errors.
 
 use std::time::Duration;
 

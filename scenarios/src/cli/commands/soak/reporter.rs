@@ -1,7 +1,7 @@
-//! Writes the periodic reports of a soak run. Ends the run if it uses too much memory or writes stall for too long.
+//! Writes the periodic reports of a soak run. Ends the run if memory use is too high or etcd writes stall for too long.
 //!
-//! Invariants: every report includes this process's memory use, so that leaks are visible. A run that ends early
-//! reports why, in which round, and how to reproduce it. Failures are saved immediately.
+//! Invariants: every report includes this process's memory use, so that leaks are visible. Failures are saved at once.
+//! If a run ends early, the report says why, during which round of faults, and how to reproduce the run.
 
 use std::time::Duration;
 

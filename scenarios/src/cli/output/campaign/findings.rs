@@ -136,8 +136,9 @@ impl CampaignResult<'_> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
-    /// Returns errors of the fuzzing campaign as a whole: shards are missing from a merge, no run finished, or planner
-    /// rules went untested despite `--require-coverage`. Excludes failed runs and missed fault coverage.
+    /// Returns the errors that concern the whole fuzzing campaign: a shard's results are missing, no run finished, or
+    /// `--require-coverage` is set and parts of the operator's planner never ran. Does not report individual failed
+    /// runs, or cluster states in which no fault was injected.
     pub(in crate::cli::output) fn campaign_level_errors(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();

@@ -1,7 +1,7 @@
 //! Text, JSON and JUnit reports for `scenarios fuzz`.
 //!
-//! Invariants: every failure comes with a command that reproduces it. Required coverage targets that no run reached are
-//! listed. The last line is the verdict.
+//! Invariants: every failure comes with a command that reproduces it. The report lists the cases that fuzzing had to
+//! cover but that no run reached. The last line says whether the fuzzing campaign passed.
 
 pub(super) mod findings;
 

@@ -36,7 +36,8 @@ pub(super) fn render_events_by_step(report: &Report) -> String {
     html + "</section>\n"
 }
 
-/// Renders the last events before the first violation. Status changes are left out because they are shown separately.
+/// Renders the events that led up to the first invariant violation. Leaves out status changes, because the page shows
+/// them separately.
 pub(super) fn render_events_before_violation(report: &Report) -> String {
     let Some(violation) = report.violations.first() else { return String::new() };
     let all = report.steps.iter().flat_map(|step| &step.timeline);

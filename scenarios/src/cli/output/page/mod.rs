@@ -82,8 +82,8 @@ fn truncate_at_violation(report: &Report) -> Option<Report> {
     Some(early)
 }
 
-/// Renders two timeline charts: a close-up of the last minutes, then the whole run. If `early` is given (the report cut
-/// off at the first violation), the close-up shows the end of `early` instead.
+/// Renders two timeline charts: a close-up, and the whole run. The close-up shows the last minutes of the run, or the
+/// minutes before the first invariant violation if there was one. `early` is the report up to that violation.
 fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> String {
     let all = chart::render_chart(report, log, Duration::ZERO);
     let (title, detail) = match early {

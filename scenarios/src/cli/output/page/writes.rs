@@ -13,10 +13,10 @@ pub(super) fn cluster_changing_write_counts(
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
 
-/// Names the planner rule behind the operator's write `call`. Returns `None` if the operator logged no plan.
+/// Returns the name of the operator's planner rule that caused the write `call`, or `None` if no plan was logged.
 ///
-/// If the call carries out a planner action, names the rule that chose the action. For other writes, such as status
-/// updates, names all rules that were active since the previous observation.
+/// Some writes, such as status updates, are not caused by any one rule. For those, returns the names of all rules whose
+/// plans the operator has followed since the test last observed the cluster.
 pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.plans_causing(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
