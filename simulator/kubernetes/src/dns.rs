@@ -1,9 +1,9 @@
-//! Cluster DNS: records derived from Services and EndpointSlices, with propagation delay and caching.
+//! Simulates cluster DNS, with propagation delay and caching. Records are derived from Services and EndpointSlices.
 //!
-//! Invariants: records change in the same order as the objects. A name resolves only if its Service exists.
+//! Invariants: changes to those objects reach DNS in their original order. A name resolves only if its Service exists.
 //!
-//! DNS search lists are not modelled, so a bare service name does not resolve. Fully qualified names resolve, and so do
-//! `<service>.<namespace>.svc` and `<service>.<namespace>`.
+//! Three forms of name resolve: fully qualified names, `<service>.<namespace>.svc` and `<service>.<namespace>`. A bare
+//! `<service>` does not, because DNS search lists are not modelled.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -18,8 +18,8 @@ pub struct Sandbox {
     pub uid: String,
     /// Host name inside the pod.
     pub hostname: String,
-    /// The FQDN of a pod that has a subdomain. The kubelet writes it to the pod's hosts file, so the pod can resolve
-    /// its own name before DNS does.
+    /// The pod's FQDN, if the pod sets `spec.subdomain`. The kubelet writes this name to the pod's hosts file, so the
+    /// pod can resolve its own name even before cluster DNS has a record for it.
     pub full_name: Option<String>,
     pub node: String,
 }

@@ -193,7 +193,7 @@ impl HostTable {
     }
 }
 
-/// A task that belongs to one run of a host. It is suspended while the host is paused, and ends if the host is killed.
+/// Wraps a task that runs on a simulated host. Pausing the host suspends the task, and killing the host ends the task.
 pub(super) struct HostTask {
     hosts: Hosts,
     boot: Boot,

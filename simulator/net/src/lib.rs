@@ -105,8 +105,9 @@ pub trait Net: Send + Sync {
         GIGABIT_BYTES_PER_SEC
     }
 
-    /// Declares (`true`) or ends (`false`) a period without faults, in which hosts may skip heartbeats to save CPU
-    /// time. If a fault starts within five seconds of the period's end, hosts may notice it up to five seconds late.
+    /// Pass `true` to announce that no faults are planned. Simulated etcd members may then skip heartbeats, which saves
+    /// CPU time. Pass `false` at least five seconds before the next fault. Otherwise the members may notice that fault
+    /// up to five seconds late.
     fn rest(&self, _rests: bool) {}
 
     /// Whether the caller of [`Net::rest`] has promised to inject no faults for now, so that hosts may skip heartbeats.

@@ -1,6 +1,6 @@
 //! Runs the simulated network in real time, so that real programs can take part.
 //!
-//! All faults are available. The seed determines random choices, but not the order of events.
+//! Every simulated fault still works. Runs are not reproducible: the seed fixes random choices, but not event order.
 
 use std::io;
 

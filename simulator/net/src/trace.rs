@@ -1,6 +1,6 @@
-//! The trace: an ordered log of every request, fault and state change in a simulated world.
+//! The trace: an ordered log of every request, fault and state change in a simulation.
 //!
-//! A running hash covers every line ever recorded, including lines that are no longer kept.
+//! Old lines may be discarded. The trace's hash still covers every line ever recorded, so it can compare whole runs.
 
 use std::{collections::VecDeque, fmt::Display, sync::Arc, time::Duration};
 

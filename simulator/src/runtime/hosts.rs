@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use crate::net::Resolve;
 
-/// A pod's name resolver. It resolves the pod's own FQDN itself, like `/etc/hosts`, and other names via cluster DNS.
+/// Resolves names for one pod. The pod's own FQDN resolves locally, as with `/etc/hosts`. Other names use cluster DNS.
 pub(super) struct PodHostsResolver {
     /// The pod's FQDN and IP address.
     pub(super) own: Option<(String, IpAddr)>,

@@ -99,8 +99,9 @@ impl EtcdImages {
     }
 }
 
-/// Returns the container's command line, or the default one if it has none. Fails unless the first word is `etcd` or
-/// its full path: the official image has no entrypoint, so even a container's `args` must start with the program.
+/// Returns the command line of an etcd container: its `command` plus `args`, or plain `etcd` if both are empty. Fails
+/// unless the first word is `etcd` or its full path. This applies even if only `args` is set, because the official
+/// image has no entrypoint.
 fn etcd_argv(program: &ContainerLaunchSpec) -> Result<Vec<String>, StartFailed> {
     const ETCD_BINARY_PATH: &str = "/usr/local/bin/etcd";
     match program.argv.first().map(String::as_str) {

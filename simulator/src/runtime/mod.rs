@@ -194,8 +194,8 @@ impl SimRuntime {
         true
     }
 
-    /// Simulates the database of the pod's etcd cluster growing to `bytes`. Passing 0 undoes the growth, like a delete
-    /// followed by compaction. Returns `false` if the pod has no serving member or the cluster has no leader.
+    /// Grows the database of `pod`'s etcd cluster to a simulated size of `bytes`. Passing 0 undoes the growth, like a
+    /// delete followed by compaction. Returns `false` if no member is serving in `pod` or there is no leader.
     #[must_use]
     pub fn grow_database(&self, namespace: &str, pod: &str, bytes: u64) -> bool {
         self.with_main_process(namespace, pod, |process| process.grow_database(bytes))
@@ -257,8 +257,9 @@ impl SimRuntime {
         }
     }
 
-    /// Asks the container's process directly which HTTP status a probe would get, to save a connection and often a Raft
-    /// round trip. Returns `None` if a real probe is needed: a network fault is active, or the process cannot tell.
+    /// Predicts the HTTP status of `probe` by asking the container's process directly. This is cheaper than a real
+    /// probe, which needs a connection and often a Raft round trip. Returns `None` if the caller must send a real
+    /// probe, because a network fault is active or the process cannot predict the status.
     fn predict_probe_status(
         &self,
         inner: &RuntimeState,

@@ -1,6 +1,6 @@
 //! A simulated process that runs one task and exits.
 //!
-//! It runs on its pod's host and is killed with it. SIGTERM ends it immediately.
+//! The process dies when its pod's simulated host is killed. On SIGTERM, the process exits immediately.
 
 use std::sync::Arc;
 

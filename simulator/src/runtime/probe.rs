@@ -15,10 +15,10 @@ use tokio::{
 pub use crate::compat::runtime_probe::*;
 use crate::kubernetes::runtime::HttpProbe;
 
-/// Probes the pod at `to` and returns the HTTP status code.
+/// Sends an HTTP probe to the pod at `to`, over the stream that `connecting` opens. Returns the HTTP status code.
 ///
 /// # Errors
-/// The kubelet's error message, if the connection fails or the probe times out.
+/// If the connection fails or the probe times out. The message is the one that a real kubelet reports.
 pub async fn http_get<S>(
     connecting: impl Future<Output = io::Result<S>>,
     to: SocketAddr,

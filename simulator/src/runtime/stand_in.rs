@@ -1,4 +1,5 @@
-//! Substitute programs for images that are not simulated. Images are matched by repository, ignoring tag and digest.
+//! Defines what a container runs if the simulator does not implement the container's image. Such a substitute is chosen
+//! by the image's repository name, so it applies to every tag and digest.
 
 use super::Images;
 

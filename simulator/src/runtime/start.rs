@@ -1,6 +1,6 @@
 //! Starts the simulated process for a container.
 //!
-//! Invariants: a pod runs at most one main process at a time. Any other running containers are idle sidecars.
+//! Invariants: in each pod, at most one container runs a program at a time. Other running containers are idle sidecars.
 
 use std::collections::BTreeMap;
 
@@ -59,8 +59,8 @@ impl RuntimeState {
         Ok((id, pod.host))
     }
 
-    /// Returns the files that a container can read, by path: its mounted ConfigMaps and Secrets, plus the files that
-    /// the pod's earlier containers wrote below one of this container's mount paths.
+    /// Returns the files that `container` can read, keyed by path. These are its mounted ConfigMaps and Secrets. Files
+    /// that earlier containers of the pod wrote are included too, if they are in a directory that `container` mounts.
     fn files_visible_to_container(
         &self,
         pod_uid: &str,

@@ -159,8 +159,8 @@ impl Bucket {
         }
     }
 
-    /// Returns an error response if the request breaks an [`UploadRule`]. See "Object Lock considerations" and "Using
-    /// server-side encryption" in the Amazon S3 documentation.
+    /// Returns an error response if an upload lacks a checksum or encryption header that an [`UploadRule`] requires.
+    /// See "Object Lock considerations" and "Using server-side encryption" in the Amazon S3 documentation.
     fn check_upload_rules(
         &self,
         method: &Method,

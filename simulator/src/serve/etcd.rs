@@ -1,7 +1,7 @@
 //! Standalone simulated etcd clusters for `simulator serve --etcd`, usable with etcdctl or any etcd client.
 //!
-//! The members run outside Kubernetes and use only real etcd flags, so a member added later can be started with
-//! `simulator etcd`.
+//! The members run outside Kubernetes and are configured only through real etcd's flags. A user can therefore add a
+//! member as with real etcd, by running `simulator etcd` in place of the `etcd` binary.
 
 use std::{collections::BTreeMap, fmt, io, net::IpAddr, str::FromStr, sync::Arc};
 

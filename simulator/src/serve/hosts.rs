@@ -1,7 +1,7 @@
-//! Maintains a hosts file so that programs outside the simulation can resolve members by name.
+//! Maintains a hosts file so that programs outside the simulation can resolve etcd members by name.
 //!
-//! It contains this machine's `/etc/hosts`, followed by all cluster DNS records. It is rewritten in place, keeping its
-//! inode, so that it can be mounted over `/etc/hosts`. A file that this program did not write is never overwritten.
+//! The file holds a copy of this machine's `/etc/hosts`, followed by all cluster DNS records. Updates keep the inode,
+//! so the file can be mounted over `/etc/hosts`. A file that this program did not write is never overwritten.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -36,10 +36,11 @@ pub enum MemberStartError {
     Signals(#[source] io::Error),
 }
 
-/// Runs a member until it exits, and returns its exit code. Call it inside a current-thread runtime with I/O enabled.
+/// Runs one simulated etcd member until it exits, and returns its exit code. Call this function inside a current-thread
+/// tokio runtime with I/O enabled.
 ///
 /// # Errors
-/// If the member cannot be launched. Errors that etcd itself reports become an exit code instead.
+/// If the member cannot be launched. If etcd itself fails, for example on a bad flag, the result is `Ok(exit code)`.
 pub async fn run_member(
     version: Version,
     flags: Vec<String>,
@@ -95,8 +96,8 @@ impl Resolve for SystemResolver {
     }
 }
 
-/// Prints each line of an etcd member's log once. Holds the lines from the previous poll, because successive polls of
-/// the log overlap.
+/// Prints an etcd member's log without repeating lines. Each poll of the log returns the most recent lines, which may
+/// already have been printed. The field holds the previous poll's lines, so that those can be skipped.
 #[derive(Default)]
 struct LogPrinter(Vec<String>);
 

@@ -1,5 +1,7 @@
-//! Implements `simulator serve`, which runs a simulated cluster in real time for interactive use, `simulator
-//! playground` ([`playground()`]), which adds the operator, and `simulator etcd` ([`run_member`]).
+//! Implements the commands that run in real time, for interactive use:
+//! - `simulator serve` runs a simulated Kubernetes cluster.
+//! - `simulator playground` ([`playground()`]) runs such a cluster with the operator.
+//! - `simulator etcd` ([`run_member`]) runs one simulated etcd member.
 
 mod etcd;
 mod hosts;

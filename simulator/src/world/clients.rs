@@ -53,8 +53,8 @@ pub(super) fn operator_client(
     client::build_client(builder, metrics, &ServerClock::default())
 }
 
-/// Builds the tower service for a `kube::Client`. `retries` turns retries on or off; `None` uses the operator's
-/// setting. Each retry is counted and intercepted as a separate call.
+/// Builds the tower service for a `kube::Client`. `retries` says whether the service retries failed requests; `None`
+/// uses the operator's setting. The call counter and the interceptor see each retry as a separate call.
 fn http_service(
     params: KubeClientParams<'_>,
     hook: Option<InterceptorWithKillHook>,

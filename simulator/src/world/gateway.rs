@@ -1,7 +1,7 @@
-//! Lets a real program connect to simulated hosts, by proxying its TCP connections through a simulated host of its own.
+//! A TCP proxy that connects a real program to simulated hosts. Those hosts see the program as another simulated host.
 //!
-//! Kubernetes requests and plaintext gRPC calls are parsed, so that they can be counted and faults injected into them.
-//! All other traffic, including TLS, is forwarded unchanged.
+//! The proxy parses Kubernetes requests and plaintext gRPC calls, in order to count them and inject faults into them.
+//! It forwards all other traffic, including TLS, unchanged.
 
 use std::{net::SocketAddr, pin::pin, time::Duration};
 
@@ -29,8 +29,8 @@ use crate::{kubernetes::api::protobuf_to_json, net::Stream};
 /// The streaming etcd methods that are not intercepted, because interception waits for the complete response.
 const STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
-/// The interval and timeout of the gateway's HTTP/2 pings to etcd (the minimum that grpc-go allows). The proxied
-/// program cannot detect an unresponsive member with its own pings, because the gateway answers them.
+/// The interval and timeout of the HTTP/2 pings that the gateway sends to detect an unresponsive etcd member. The
+/// proxied program's own pings cannot detect one, because they end at the gateway. 10 s is grpc-go's minimum.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A proxy through which a real program, running outside the simulation, connects to simulated hosts.
@@ -46,10 +46,11 @@ impl Gateway {
     /// The proxied ports: the API server's, and etcd's client, peer and metrics ports.
     pub const PROXIED_PORTS: [u16; 4] = [API_PORT, 2379, 2380, 2381];
 
-    /// Proxies a connection to the address that the program dialed, until either side closes it.
+    /// Forwards the connection `caller` to the simulated host at the address that the real program dialed. Runs until
+    /// either side closes the connection.
     ///
     /// # Errors
-    /// If the target is unreachable or either side fails. The program sees a closed connection.
+    /// If that host is unreachable, or I/O fails on either side. The program then sees its connection close.
     pub async fn proxy_connection(self, mut caller: TcpStream) -> Result<(), BoxError> {
         let to = caller.local_addr()?;
         caller.set_nodelay(true)?;
@@ -153,8 +154,9 @@ async fn proxy_grpc(
     Ok(timeout(KEEPALIVE_INTERVAL, program).await??)
 }
 
-/// Converts a proxied gRPC result into a form that Go's gRPC client handles. A connection error becomes the retryable
-/// status `UNAVAILABLE`. An error response loses its body, which the client would treat as a broken stream.
+/// Adapts the result of a proxied gRPC call for a program that uses grpc-go:
+/// - A connection error becomes the status `UNAVAILABLE`, which the program can retry.
+/// - The body of an error response is removed, because grpc-go would treat that body as a broken stream.
 fn adapt_for_grpc_go(
     result: Result<Response<BoxedResponseBody>, BoxError>,
 ) -> Result<Response<tonic::body::Body>, BoxError> {

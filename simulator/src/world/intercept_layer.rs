@@ -283,8 +283,8 @@ fn rewrite_watch(
     })
 }
 
-/// Appends `chunk` to the buffer `pending` and returns the completed lines, rewritten. A partial line stays in the
-/// buffer.
+/// Buffers a `chunk` of a watch stream in `pending`. Removes each complete line from that buffer, passes it through
+/// `rewriter`, and returns the results. An incomplete last line stays in `pending` for the next call.
 fn rewrite_complete_lines(pending: &mut Vec<u8>, chunk: &[u8], rewriter: &WatchRewriter) -> Bytes {
     pending.extend_from_slice(chunk);
     let end = pending.iter().rposition(|byte| *byte == b'\n');

@@ -1,5 +1,5 @@
-//! Administrative operations and faults on a world's Kubernetes cluster: starting API servers, installing CRDs, and
-//! powering off or removing nodes.
+//! The `World` methods that administer the simulated Kubernetes cluster or inject faults into it. They start API
+//! servers, install CRDs, and power off or remove nodes.
 
 use std::{
     io,
@@ -154,7 +154,7 @@ impl World {
         })
     }
 
-    /// Powers a node on or off, or injects a fault into its kubelet while the containers keep running. See [`NodePowerState`].
+    /// Powers a node on or off. Other [`NodePowerState`]s break only the kubelet and leave the containers running.
     pub fn set_node_power(&self, node: &str, power: NodePowerState) {
         self.with_control_plane(|plane, api, runtime, now| {
             plane.set_node_power_state(api, runtime, now, node, power);
@@ -187,8 +187,9 @@ impl World {
     }
 }
 
-/// Returns the operator's CRDs. Also installs them in a temporary API server, which makes the CEL parser initialize its
-/// global tables now. Otherwise that one-time work would happen inside the process's first simulation.
+/// Returns the operator's CRDs. Also makes the CEL parser build its global tables, by installing the CRDs in a
+/// temporary API server. Otherwise only the process's first simulation would build the tables, and so could differ from
+/// later ones.
 fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     let mut server = ApiServer::new_at_time(0, Timestamp::UNIX_EPOCH);

@@ -1,6 +1,6 @@
-//! Simulates the pod of the log archiver, which continuously backs up etcd's writes: its HTTP server and its shutdown.
+//! Simulates the HTTP server and the shutdown of the log archiver, the pod that continuously backs up etcd's writes.
 //!
-//! Unless a network fault is active, kubelet probes skip the network and call the archiver's HTTP handler directly.
+//! Kubelet probes normally call the archiver's HTTP handler directly. They use the network only during a network fault.
 
 use std::{
     io,

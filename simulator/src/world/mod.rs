@@ -146,7 +146,7 @@ impl Drop for WorldState {
 }
 
 impl World {
-    /// Starts the API server, controllers and kubelets. Containers run in the runtime that `runtime` creates.
+    /// Starts the API server, controllers and kubelets. Calls `runtime` once to create the kubelets' container runtime.
     ///
     /// # Errors
     /// If the network has no free address for the API server.
@@ -228,14 +228,14 @@ impl World {
         &self.inner.platform.trace
     }
 
-    /// Returns all cluster DNS records. A Service's name maps to its pods' addresses, because programs outside the
-    /// simulation cannot reach a cluster IP.
+    /// Returns all cluster DNS records, for use by programs outside the simulation. Such programs cannot reach a
+    /// cluster IP, so a Service's name maps to the addresses of its pods instead.
     pub(crate) fn dns_records(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
         let zone = self.inner.plane.lock().dns_zone();
         zone.lock().addresses_by_name(self.clock().now())
     }
 
-    /// Serves `s3` on `port` of a new host called `host`, which pods reach as `dns_name`.
+    /// Adds a simulated host named `host`, and runs the S3 server `s3` on it. Pods reach the server at `dns_name:port`.
     ///
     /// # Errors
     /// If the network has no address left.

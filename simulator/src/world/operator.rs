@@ -57,7 +57,8 @@ impl World {
         self.start_intercepted_operator(options, None)
     }
 
-    /// Starts an operator whose calls pass through the given interceptor, also after restarts.
+    /// Starts an operator. If `interceptor` is set, the operator's Kubernetes and etcd calls pass through it, so that
+    /// it can inject faults. The interceptor stays in place when the operator restarts.
     ///
     /// # Errors
     /// If the network has no free address.

@@ -1,4 +1,5 @@
-//! Resolves names for all simulated hosts, from static entries or else cluster DNS. Routes Service IPs to endpoints.
+//! Resolves names for all simulated hosts. A name is looked up in the static entries first, and then in cluster DNS.
+//! Also routes each connection for a Service's cluster IP to one of the Service's endpoints.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +18,8 @@ use crate::net::Resolve;
 
 /// Routes Service cluster IPs to endpoints, like kube-proxy.
 pub trait ServiceRouter: Send + Sync {
-    /// Returns the endpoint to connect to, or `to` itself if it is not a Service address.
+    /// Returns the address to which a connection for `to` should go. For a Service address, this is one of the
+    /// Service's endpoints. Any other address is returned unchanged.
     ///
     /// # Errors
     /// `ConnectionRefused` if the Service has no endpoints.

@@ -1,7 +1,8 @@
 //! The [`Controller`] trait, and the work queue that schedules reconciles and retries.
 //!
-//! Invariants: an object has at most two queue entries, one for changes and one for requeues. Queuing it again keeps
-//! the earlier time. A failed reconcile is retried after 5 ms, doubling up to 1000 s, as in client-go.
+//! Invariants: an object is queued at most twice: once because it changed, and once for a retry or timed requeue. If it
+//! is queued again for the same reason, the earlier due time wins. As in client-go, the delay before retrying a failed
+//! reconcile starts at 5 ms and doubles with each failure, up to 1000 s.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! The ResourceQuota controller. It lowers `status.used` by recounting when objects are deleted or pods finish. Usage
-//! by new objects is added elsewhere, by the API server's quota admission.
+//! The ResourceQuota controller. When an object is deleted or a pod finishes, it recomputes each quota's `status.used`.
+//! Creating an object does not trigger this controller, because the API server's quota admission adds that usage.
 
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};

@@ -22,8 +22,8 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns `Some` if it is too early at `now` to retry a failure that happened at `failed`. The value is the whole
-    /// back-off delay, not the time that remains.
+    /// Checks whether a retry at `now` must still wait, after a failure at the time `failed`. If so, returns the full
+    /// back-off delay, counted from `failed`. Returns `None` if the retry may start.
     #[must_use]
     pub fn delay_if_backing_off(
         &self,

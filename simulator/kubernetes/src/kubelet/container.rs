@@ -200,8 +200,8 @@ impl ContainerWorker {
         (self.running_container_id() == Some(id)).then_some(target)
     }
 
-    /// Triggers the readiness probe immediately, as the kubelet does whenever it writes the status of a started
-    /// container that is not ready.
+    /// Runs the readiness probe ahead of schedule, if the container has started but is not ready. The real kubelet does
+    /// this each time it writes the container's status.
     pub(super) fn trigger_readiness_probe(&mut self, now: Timestamp) {
         let view = self.reported_status();
         if view.started && !view.ready {

@@ -1,6 +1,6 @@
 //! Container states and their representation in a pod's `containerStatuses`.
 //!
-//! Invariants: a container that has run reports the ID of its last run in every state.
+//! Invariants: once a container has run, its status always has the `containerID` of its latest run, even while waiting.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Resolves a container's environment, command and arguments: `$(VAR)` expansion, the downward API, ConfigMap and
 //! Secret references, and service links.
 //!
-//! Invariants: a variable may reference earlier ones. Undefined references are left as written.
+//! A variable's value may use `$(VAR)` to refer to an earlier variable. An undefined `$(VAR)` stays as written.
 
 use std::collections::BTreeMap;
 

@@ -136,9 +136,10 @@ fn probe_port_and_path<'a>(
     Ok((port.into(), "/health?etcdctl"))
 }
 
-/// Returns the local port that an exec probe's `etcdctl endpoint health` queries, or `None` for any other command. The
-/// simulator replaces that command with a request to `/health?etcdctl`, since both do a linearizable read and list
-/// alarms. The query string tells a simulated learner to fail the request, as it would fail the command.
+/// If an exec probe's `command` is `etcdctl endpoint health` against localhost, returns the port that it queries.
+///
+/// The simulator does not run etcdctl. It sends `GET /health?etcdctl` to that port, which likewise does a linearizable
+/// read and lists alarms. The real command fails on a learner, so `?etcdctl` makes a simulated learner fail too.
 fn etcdctl_health_port(command: &Value) -> Option<u16> {
     let arguments = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, command): (Vec<_>, Vec<_>) = arguments.partition(|it| it.starts_with('-'));
@@ -222,16 +223,16 @@ impl Probe {
         self.next = now;
     }
 
-    /// Skips the attempts that were missed while no container ran, by moving the next one forward in whole periods
-    /// until it is at or after `now`.
+    /// Skips the probe attempts that came due while no container was running. Postpones the next attempt by a whole
+    /// number of probe periods, to `now` or later.
     pub fn skip_missed_attempts(&mut self, now: Timestamp) {
         while self.next < now {
             self.next += self.settings.period;
         }
     }
 
-    /// Starts a probe attempt, identified by `token`, and returns true. Returns false if no attempt is due or the probe
-    /// does not apply now, such as a readiness probe before the startup probe has passed.
+    /// Tries to start a probe attempt with the ID `token`, and returns whether it started. The attempt must be due and
+    /// the probe must be active. For example, a readiness probe is inactive until the startup probe has passed.
     pub fn start_attempt(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;

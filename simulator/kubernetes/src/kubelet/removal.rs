@@ -1,5 +1,5 @@
-//! Permanent loss of a node. Removes its kubelet and the processes, addresses and scratch directories of its pods,
-//! without notifying the API server.
+//! Simulates the permanent loss of a node. The node's kubelet disappears, and so do the processes, IP addresses and
+//! `emptyDir` volumes of the node's pods. The API server is not notified.
 
 use jiff::Timestamp;
 

@@ -1,10 +1,10 @@
-//! Computes the termination message of an exited container.
-//!
-//! The message is the last 4096 bytes of `/dev/termination-log` (`tail.ReadAtMost` in the kubelet's
-//! `getTerminationMessage`). If that file is empty, the container failed and the policy is `FallbackToLogsOnError`, it
-//! is the last 2048 bytes of the last 80 log lines (Kubernetes documentation, "Customizing the termination message"). A
-//! pod's containers share 12 KiB equally, and a longer message keeps its beginning (`normalizeStatus` in the kubelet's
-//! `status_manager.go`).
+//! Computes the termination message of an exited container, in three steps:
+//! - Take the last 4096 bytes of `/dev/termination-log` (`tail.ReadAtMost` in the kubelet's `getTerminationMessage`).
+//! - If that file is empty, fall back to the last 80 log lines, cut to their last 2048 bytes. Only a failed container
+//!   with the policy `FallbackToLogsOnError` falls back (Kubernetes documentation, "Customizing the termination
+//!   message").
+//! - Divide 12 KiB by the number of containers in the pod. If the message is longer than that, cut off its end
+//!   (`normalizeStatus` in the kubelet's `status_manager.go`).
 
 use serde_json::Value;
 

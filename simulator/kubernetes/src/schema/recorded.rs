@@ -1,7 +1,7 @@
 //! Conformance tests against responses recorded from a real Kubernetes 1.34 API server.
 //!
-//! The files in `recorded/` hold one request and its response per line. Each request is replayed on the object that the
-//! real server returned before it, so one mismatch does not make later requests fail too.
+//! Each line of a file in `recorded/` holds one request and its response. Each request is replayed on the real server's
+//! previous result, not the simulator's. A mismatch thus cannot affect later requests.
 
 use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
@@ -26,8 +26,9 @@ fn scenario_type_schema(scenario: &Value) -> TypeSchema {
     }
 }
 
-/// Builds the field manager for replaying a recorded request (`step`), with the time that the real server recorded. If
-/// the request changed nothing, uses a far-future time instead, so that the test notices if that time is written.
+/// Builds the field manager with which to replay the recorded request `step`. Its timestamp is the one that the real
+/// server recorded. A request that changed nothing must not write a timestamp, so it gets a far-future one that would
+/// make the test fail if written.
 fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
@@ -145,8 +146,8 @@ fn replay_recorded_scenario(scenario: &Value) {
     }
 }
 
-/// Returns the `expected` (recorded) object with the `managedFields` of our own result, `found`. Like the real API
-/// server, keeps the timestamps from `before` if the apply changed nothing else.
+/// Returns the recorded object `expected`, but with the `managedFields` of the simulator's result, `found`. If only
+/// their timestamps differ from `before`, restores the old timestamps, as the real API server does.
 fn expected_with_our_managers(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();

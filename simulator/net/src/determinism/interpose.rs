@@ -2,9 +2,9 @@
 //!
 //! Only threads that called [`enable_simulation_on_thread`] are affected; all others get the kernel's results.
 //!
-//! The dynamic linker prefers the executable's definition of a symbol to the one in libc.so, so this covers std,
-//! `rand`, `jiff` and everything else that uses libc. That includes `ring`, whose keys and signatures use getrandom
-//! 0.2, which calls `syscall`.
+//! The overrides apply to everything that calls libc, such as std, `rand` and `jiff`, because the dynamic linker
+//! prefers the executable's symbols to those in libc.so. Overriding `syscall` covers the keys and signatures of `ring`:
+//! it gets random bytes from the getrandom 0.2 crate, which calls `syscall`.
 
 #![expect(
     unsafe_code,
@@ -90,8 +90,8 @@ pub(super) unsafe extern "C" fn getrandom(
 type Syscall =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
-/// Makes a system call in assembly and returns its result or a negated errno. Calling libc's `syscall` is not possible,
-/// because this module overrides that function, and a statically linked program contains only the override.
+/// Makes a system call with inline assembly, and returns its result or a negated errno. This bypasses libc's `syscall`,
+/// which this module overrides. The original cannot be called, because a statically linked program does not contain it.
 #[cfg(target_arch = "x86_64")]
 unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     let result;
@@ -169,8 +169,8 @@ pub(super) unsafe extern "C" fn syscall(
     -1
 }
 
-/// Replaces libc's `clock_gettime`: returns simulated time on a simulation thread, and makes the system call elsewhere.
-/// CPU-time clocks are never simulated.
+/// Replaces libc's `clock_gettime`. On a thread that runs a simulation, returns simulated time. On any other thread,
+/// returns the kernel's time. Clocks that measure CPU time are always read from the kernel.
 ///
 /// # Safety
 /// `time` must be valid for writes.

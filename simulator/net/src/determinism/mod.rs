@@ -1,17 +1,17 @@
 //! Deterministic simulation: runs async code with scheduling, clocks and entropy derived from one seed.
 //!
-//! Invariants: the same seed gives the same trace, in any process. A simulation that cannot guarantee this fails to
-//! start.
+//! Invariants: the same seed gives the same trace (event log), in any process. A simulation that cannot guarantee this
+//! fails to start.
 //!
-//! The controlled sources of nondeterminism, and what each would otherwise affect:
-//! - `getrandom`: std's hash keys (kube's runtime polls reconciles in `HashMap` order) and `rand`;
-//! - ahash's random source and process-wide keys: the order of kube's reflector store;
-//! - `clock_gettime`: the system time read by kube's event recorder, hyper and h2;
-//! - fastrand: the jitter of kube's watcher backoff;
-//! - tokio's RNG: `select!` without `biased`.
+//! The simulation controls these sources of nondeterminism:
+//! - `getrandom` seeds `rand` and std's `HashMap`, whose order decides the order in which kube polls reconciles.
+//! - ahash's random source and process-wide keys decide the order of kube's reflector store.
+//! - `clock_gettime` gives the system time to kube's event recorder, hyper and h2.
+//! - fastrand decides the jitter of kube's watcher backoff.
+//! - tokio's RNG picks the branch in a `select!` without `biased`.
 //!
-//! Task IDs differ between runs in one process. This is harmless: all hosts share one runtime, which is dropped only
-//! after the last trace line.
+//! Tokio's task IDs are not controlled, and differ between runs in one process. This does not affect the trace: all
+//! hosts share one runtime, which is dropped only after the last trace line.
 
 mod interpose;
 mod process;
@@ -92,8 +92,8 @@ pub struct Simulation {
     pub trace: Trace,
 }
 
-/// Makes the process-wide hash keys of the `ahash` crate deterministic. Call it first in `main`. [`simulate`] calls it
-/// too, but by then the program may already have used `ahash` with random keys.
+/// Makes the process-wide hash keys of the `ahash` crate deterministic. This works only before the first use of
+/// `ahash`, so call it at the start of `main`. [`simulate`] calls it too, but that may be too late.
 ///
 /// # Errors
 /// [`NotDeterministic::Ahash`] if ahash was already used.
@@ -121,11 +121,11 @@ pub fn simulate<T: Send>(
     simulate_with(SimulationOptions::new(seed), body)
 }
 
-/// Runs `body` in a deterministic simulation: on a new thread, in a paused tokio runtime, with simulated clocks and
-/// seeded entropy. `body` itself runs outside any simulated host.
+/// Runs `body` in a deterministic simulation, with simulated clocks and seeded randomness. The simulation gets a new
+/// thread and a tokio runtime with a paused clock. `body` does not belong to any simulated host.
 ///
 /// # Errors
-/// If determinism cannot be guaranteed.
+/// If determinism cannot be guaranteed; see [`NotDeterministic`].
 ///
 /// # Panics
 /// If `body` or any task that it spawned panics.

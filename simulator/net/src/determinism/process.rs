@@ -1,7 +1,7 @@
-//! Per-process and per-thread setup for determinism: seeds ahash and verifies the libc overrides.
+//! Makes a process and its threads deterministic: seeds the `ahash` crate, and checks that the libc overrides work.
 //!
-//! Invariants: after [`init_simulation_thread`] succeeds, no library on that thread gets kernel entropy or kernel time
-//! through libc.
+//! Invariants: after [`init_simulation_thread`] succeeds, libc returns only simulated entropy and simulated time on
+//! that thread, to every library.
 
 use std::{
     cell::Cell,
@@ -49,8 +49,10 @@ pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
     if *in_time { Ok(()) } else { Err(NotDeterministic::Ahash) }
 }
 
-/// Runs `init`, which initializes something once per process, on its own thread with a fixed random seed. Otherwise
-/// only the first simulation would spend random numbers on `init`, and would differ from later runs of the same seed.
+/// Runs `init` on a separate thread with a fixed random seed. Use it for initialization that happens once per process.
+///
+/// If `init` ran inside the first simulation, it would consume some of that simulation's random numbers. Later
+/// simulations skip `init`, so they would behave differently despite having the same seed.
 pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     let alone = || {
         interpose::enable_simulation_on_thread(0, Duration::ZERO);
@@ -61,8 +63,8 @@ pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Switches this thread to simulated entropy and clocks. The thread must be new, so that no library has initialized a
-/// thread-local RNG on it.
+/// Switches this thread to simulated entropy and clocks. Call it on a new thread. On an older thread, a library may
+/// already have seeded a thread-local RNG from real entropy.
 pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), NotDeterministic> {
     if cfg!(not(tokio_unstable)) {
         return Err(NotDeterministic::TokioUnstable);

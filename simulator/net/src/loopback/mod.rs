@@ -1,9 +1,9 @@
-//! A [`Net`] that uses real TCP on loopback addresses (by default a 127.X.0.0/16), in real time.
+//! A [`Net`] that uses real TCP on loopback addresses, in real time. By default, each network takes a 127.X.0.0/16
+//! range that no other network uses, even in another process. Works only on Linux, because other systems have no
+//! loopback address besides 127.0.0.1.
 //!
-//! Faults are injected per stream: a partition blocks reads, and a machine that is down never responds. Works only on
-//! Linux, because other systems have no loopback address besides 127.0.0.1.
-//!
-//! Killing a host ends its tasks and connections. Each network has its own address range, even across processes.
+//! Faults are simulated on each TCP stream. Reads block during a partition, and a machine that is down never responds.
+//! Killing a host ends its tasks and connections.
 
 mod socket;
 
@@ -67,7 +67,8 @@ impl LoopbackNet {
         Ok(Self::new(host_addresses(range), Some(claim), trace))
     }
 
-    /// Creates a network on `addresses`. The caller must have exclusive use of them, as in a private network namespace.
+    /// Creates a network whose hosts get their IPs from `addresses`. The caller must ensure that nothing else uses
+    /// these addresses, for example by running in a private network namespace.
     ///
     /// # Panics
     /// If called outside a tokio runtime.

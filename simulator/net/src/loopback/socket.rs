@@ -116,8 +116,9 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
         open
     }
 
-    /// Runs `action` on the socket. Returns `Pending` instead if the host is paused, or an error if it was killed.
-    /// Saves the waker of a pending call, because closing a real socket does not wake the tasks that wait on it.
+    /// Runs `action` on the socket, unless the socket's host is paused (returns `Pending`) or killed (returns an
+    /// error). If `action` is pending, saves the task's waker so that the task can be woken when the socket is closed.
+    /// Closing a real socket does not wake its waiting tasks by itself.
     fn poll<R>(
         &self,
         context: &mut Context<'_>,
@@ -179,7 +180,8 @@ impl<T: AbruptClose> Socket for TrackedSocket<T> {
 
 pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 
-/// Wraps a TCP stream so that faults on its host affect it. `peer` is `None` if the other end is not on this network.
+/// Wraps a real TCP stream so that simulated faults affect it. `boot` identifies the local host and its current run.
+/// `peer` is the host at the other end, or `None` if the other end is outside this network.
 pub(super) fn wrap_stream(
     shared: Arc<LoopbackNetState>,
     boot: Boot,
@@ -190,8 +192,9 @@ pub(super) fn wrap_stream(
 }
 
 impl LoopbackStream {
-    /// Returns the result of writing `length` bytes if the peer's machine went down during this connection, or else
-    /// `None`. While the machine is down, the write succeeds but is discarded. Afterwards, it fails with a reset.
+    /// Simulates writing `length` bytes to a peer whose machine went down during this connection. While the machine is
+    /// down, the write succeeds but the data is discarded. Once the machine is back, the write fails with a connection
+    /// reset. Returns `None` if the machine never went down, in which case the caller does a real write.
     fn write_to_lost_peer(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {

@@ -1,7 +1,7 @@
 //! Tracks the unacknowledged bytes of each TCP connection, to tell whether an ACK lets a blocked sender continue.
 //!
-//! This is an optimization. Polling all simulated kernels for outgoing packets is the network's most expensive
-//! operation. It can be skipped after an ACK that unblocks no sender, and half of all packets are ACKs.
+//! This saves CPU time. After delivering a packet, the network normally polls every host for outgoing packets, which is
+//! its most expensive operation. An ACK that unblocks no sender needs no such poll, and half of all packets are ACKs.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 

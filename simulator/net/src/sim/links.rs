@@ -1,7 +1,7 @@
-//! The packets in flight between addresses, with latency, partitions and unreachable hosts.
+//! Holds the packets in flight between addresses, and simulates latency, partitions and unreachable hosts.
 //!
-//! Invariants: packets from one address to another arrive in the order sent, because turmoil-net drops out-of-order
-//! segments.
+//! Invariants: packets from one address to another arrive in the order sent. This is required because turmoil-net, the
+//! simulated TCP stack, drops segments that arrive out of order.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,8 +15,8 @@ use turmoil_net::{Packet, Transport};
 
 use super::{in_flight::is_pure_ack, retransmission::RetransmitTimers};
 
-/// Whether `packet` is a pure ACK (one without data), which is delivered instantly. Programs never see ACKs, so
-/// simulating latency for them, half of all packets, would waste CPU time.
+/// Whether `packet` is delivered instantly, which is the case for ACKs without data. Such ACKs are half of all packets,
+/// so skipping their latency saves CPU time. Programs cannot observe ACKs, so their latency does not matter.
 fn has_no_latency(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if is_pure_ack(segment))
 }

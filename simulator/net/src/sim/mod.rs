@@ -142,8 +142,8 @@ impl SimNet {
         self.shared.tracker.live_task_count(host)
     }
 
-    /// Finds leaked tasks: those still alive although their host was killed. A task that was just aborted also counts,
-    /// until the runtime has run again and dropped it.
+    /// Counts, per host, the tasks that are still alive although their host was killed. An aborted task stays alive
+    /// until the tokio runtime drops it, so yield to the runtime between killing a host and calling this method.
     #[must_use]
     pub fn leaked_tasks(&self) -> Vec<LeakedTasks> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
@@ -192,8 +192,8 @@ impl SimNet {
         self.shared.record_trace(format_args!("extra latency set to {by:?}: {link}"));
     }
 
-    /// Sets the bandwidth of each connection, which determines how long copying a large database takes. Also applies to
-    /// copies in progress.
+    /// Sets the bandwidth of each connection. It affects only how long one etcd member takes to send a large database
+    /// to another. Transfers that are already in progress also use the new value.
     pub fn set_bandwidth(&self, bytes_per_second: u64) {
         self.shared.bandwidth.store(bytes_per_second, Ordering::Relaxed);
         self.shared.record_trace(format_args!("bandwidth set to {bytes_per_second} bytes/s"));

@@ -1,5 +1,5 @@
-//! The packet pump: the task that moves packets through the switch. It sleeps until a socket changes or a packet is
-//! due.
+//! The background task that moves packets between simulated hosts. The task sleeps until a socket changes or a packet
+//! is due to arrive.
 
 use std::{
     future::Future,
@@ -16,7 +16,8 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::SimNetState;
 
-/// Wakes the task that moves packets between hosts. Other ready tasks run first, so their writes are sent in one batch.
+/// Wakes the task that moves packets between hosts. That task runs only after the other tasks that are ready, so it can
+/// send everything that they wrote in one batch.
 #[derive(Default)]
 pub(super) struct PacketForwardingWaker {
     set: AtomicBool,
@@ -45,8 +46,10 @@ impl PacketForwardingTask {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
-    /// Delivers the packets that are due and sends outgoing ones. Returns when to run next, or `None` to run again
-    /// right after yielding. Yielding lets the receiving tasks write their replies before the ACKs are sent.
+    /// Delivers the packets that are due and sends outgoing ones. Returns when the caller should call this again.
+    ///
+    /// `None` means: yield to other tasks, then call again immediately. This lets the tasks that just received data
+    /// write their replies before the ACKs for that data are sent.
     fn move_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {

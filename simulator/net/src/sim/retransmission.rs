@@ -1,7 +1,8 @@
 //! Models the delay until TCP retransmits the packets that a network partition blocked.
 //!
-//! The timeout doubles with each attempt, up to two minutes (RFC 6298, section 5.5). After a partition heals, an
-//! existing connection may thus stay stalled for up to the partition's duration. New connections work immediately.
+//! The wait between retransmissions doubles each time, up to two minutes (RFC 6298, section 5.5). After a partition
+//! heals, an existing connection stalls until its next retransmission. That can take as long as the partition lasted.
+//! New connections work immediately.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
@@ -25,8 +26,8 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
-    /// Returns when TCP retransmits `packet`, which a partition blocked from time `lost` until `now`. The packet's
-    /// connection is stalled until then. Returns `None` for a pure ACK or a non-TCP packet: those are not delayed.
+    /// Computes when TCP retransmits `packet`, which a partition blocked from the time `lost` until `now`. Its
+    /// connection stalls until the returned time. Returns `None` (no delay) for a pure ACK or a non-TCP packet.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,

@@ -1,7 +1,8 @@
 //! Wraps turmoil-net's simulated sockets, so that each socket belongs to one host and fails once that host is killed.
 //!
-//! turmoil-net has one kernel per host, and each kernel numbers file descriptors from 1. The wrappers therefore select
-//! the socket's kernel before every call, even in `Drop`. Otherwise a call could use another host's socket.
+//! turmoil-net simulates one kernel per host, and sends each socket call to the kernel that is currently selected. All
+//! kernels number their file descriptors from 1, so a call to the wrong kernel could use another host's socket. The
+//! wrappers prevent this by selecting the socket's own kernel before every call, even in `Drop`.
 
 use std::{
     future::{Future, poll_fn},
@@ -66,8 +67,9 @@ impl<S> Drop for KernelSocket<S> {
 }
 
 impl SimNetState {
-    /// Polls until a task of `boot` (one run of a host) may open a socket. Pending while the host is paused. Pending
-    /// forever once the host is killed, because an error could make a leaked task retry in a busy loop.
+    /// Waits until a task may open a socket. `boot` identifies the task's host and the run of that host. Returns
+    /// `Pending` while the host is paused, and forever once the host is killed. Returning an error after a kill would
+    /// be worse: a task that outlived its host could retry in a busy loop.
     fn poll_may_open_socket(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             HostRunState::Open => Poll::Ready(()),

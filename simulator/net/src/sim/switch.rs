@@ -1,6 +1,6 @@
-//! The network switch that connects turmoil-net's kernels, one per address.
+//! The network switch that carries packets between simulated hosts. Each IP address has its own turmoil-net kernel.
 //!
-//! Invariants: packets reach a kernel only through the switch, in order of arrival.
+//! Invariants: a kernel receives packets only from the switch, which delivers them in order of arrival time.
 
 use std::{
     collections::BTreeMap,
@@ -29,11 +29,11 @@ pub(super) struct Switch {
     outgoing: Vec<Packet>,
 }
 
-/// Returns the kernel configuration. Each value works around a limitation of turmoil-net 0.1:
-/// - retransmission is disabled, because its timer counts polls of the network instead of time, and no packet is ever
-///   lost here;
-/// - the receive buffer is large, because a closed receive window never reopens;
-/// - the MTU is as large as the window, which makes large transfers cheap.
+/// Returns the TCP settings for each simulated host. Each setting works around a limitation of turmoil-net 0.1:
+/// - Retransmission is disabled, because its timer counts polls of the network instead of time. This is safe, because
+///   the simulated network never loses a packet.
+/// - The receive buffer is large, because a receive window that has filled up never reopens.
+/// - The MTU is as large as the TCP window, so that large transfers need few packets.
 fn kernel_config() -> KernelConfig {
     KernelConfig::default()
         .retx_threshold(u32::MAX)
@@ -115,8 +115,8 @@ impl Switch {
         }
     }
 
-    /// Resets all connections of the killed host at `ip`. With [`KillMode::Process`], each peer receives a RST after the
-    /// usual latency. With [`KillMode::Node`], the peers receive nothing.
+    /// Resets all connections of the killed host at `ip`. If only the process died ([`KillMode::Process`]), each peer
+    /// receives a RST after the usual latency. If the machine died ([`KillMode::Node`]), the peers receive nothing.
     pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, death: KillMode) {
         self.flush_packets(now);
         if death == KillMode::Node {

@@ -1,8 +1,8 @@
-//! Tracks which [`Boot`] (one run of a host, from start to kill) each tokio task belongs to.
+//! Tracks which [`Boot`] each tokio task belongs to. A boot is one run of a host, from its start until it is killed.
+//! The network uses this to assign each connection to a boot, and to count tasks that outlive their boot.
 //!
 //! A new task belongs to the same boot as the task that spawned it. The tracking uses tokio's task hooks, so it also
-//! covers tasks spawned inside libraries such as hyper and kube. It serves to assign each connection to a boot, and to
-//! count the tasks that are still alive after their host was killed.
+//! covers tasks spawned inside libraries such as hyper and kube.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 

@@ -1,6 +1,7 @@
-//! Adds TCP behavior that programs rely on but that turmoil-net 0.1, the simulated TCP stack, does not implement.
+//! Adds TCP behavior that programs rely on, but that is missing from the simulated TCP stack, turmoil-net 0.1.
 //!
-//! Inspects every packet to track closed sockets and half-open connections, and periodically drops stale records.
+//! The workarounds must know which sockets are closed and which connections are half-open. This module tracks both by
+//! inspecting every packet, and periodically forgets connections that no longer exist.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,8 +19,9 @@ pub(super) enum PacketArrivalAction {
     /// The packet carries data for a closed socket, so reset both ends of the connection, as Linux does. Without this,
     /// turmoil-net would acknowledge and discard the data, and the sender would never see an error.
     ResetBoth(ConnectionAddrs),
-    /// The arriving packet resets a half-open connection, for which turmoil-net would leak the port. To avoid the leak,
-    /// first deliver this ACK, which completes the handshake. The listener then accepts a connection that fails.
+    /// Deliver the enclosed ACK before the arriving packet, which is a RST for a half-open connection. turmoil-net
+    /// leaks the port if a half-open connection is reset. The ACK avoids the leak by completing the handshake first.
+    /// The listener then accepts a connection that has already been reset.
     AckFirst(Packet),
 }
 
@@ -65,8 +67,9 @@ impl TcpWorkarounds {
         PacketArrivalAction::Deliver
     }
 
-    /// Whether `packet` resets a connection whose receiver has not yet sent its SYN-ACK. If so, let the kernel send the
-    /// SYN-ACK before calling [`TcpWorkarounds::on_arrival`], which builds the handshake's final ACK from it.
+    /// Whether `packet` is a RST that arrives after a SYN, but before the receiver has sent its SYN-ACK. If so, the
+    /// caller must let the receiver send the SYN-ACK before calling [`TcpWorkarounds::on_arrival`]. That method needs
+    /// the SYN-ACK's sequence number to complete the handshake before the RST is delivered.
     pub(super) fn is_reset_before_syn_ack(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = source_and_destination(packet, segment);
@@ -78,7 +81,8 @@ impl TcpWorkarounds {
         self.unanswered.clear();
     }
 
-    /// Records that a process closed its socket. Returns whether the caller should now run [`TcpWorkarounds::forget_dead_connections`].
+    /// Records that a process closed its socket. Returns `true` if so many closed sockets have accumulated that the
+    /// caller should prune them with [`TcpWorkarounds::forget_dead_connections`].
     pub(super) fn on_close(&mut self, connection: ConnectionAddrs) -> bool {
         self.closed.insert(connection);
         self.closed.len() > self.prune_at

@@ -111,15 +111,17 @@ impl ApiEndpoint {
     }
 }
 
-/// Whether a web page may have sent the request: it has an `Origin` header, or its `Host` is not an IP address or
-/// `localhost`. Pages can reach this unauthenticated loopback server through WebSockets or DNS rebinding.
+/// Whether the request may come from a web page, which must not be allowed to use this unauthenticated server. A page's
+/// WebSocket request has an `Origin` header. A DNS rebinding attack has a `Host` other than an IP address or
+/// `localhost`.
 fn may_come_from_web_page(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let is_address = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
     headers.contains_key(header::ORIGIN) || !is_address
 }
 
-/// Adds a warning to a pod creation response: only etcd and backup pods can run here. Other pods fail with no hint why.
+/// Adds a warning to the response for a newly created pod, saying that the playground can run only etcd and backup
+/// pods. Without the warning, any other pod would fail with no explanation.
 fn add_unsupported_pod_warning(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
         "299 - \"pods in the playground can run only etcd and backup agents; {ETCD_SHELL_COMMAND_HINT}\""

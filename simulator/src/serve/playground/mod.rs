@@ -1,7 +1,7 @@
 //! Implements `simulator playground`: a simulated cluster with the operator and an S3 bucket, in real time.
 //!
-//! Invariants: the API endpoint is the only real socket. Pods are on the simulated network, so nothing that a user
-//! creates or forwards to can reach this machine's ports or run its programs.
+//! Invariants: the only real socket is the one that kubectl connects to. Pods exist only on the simulated network. A
+//! user therefore cannot reach this machine's ports or run its programs, whether by creating pods or forwarding ports.
 
 mod cluster;
 mod endpoint;
@@ -25,9 +25,10 @@ pub struct PlaygroundOptions {
     pub kubeconfig: PathBuf,
 }
 
-/// Runs a simulated three-node cluster with the operator until `stop` completes. Several can run in one process.
+/// Runs the playground, a simulated three-node Kubernetes cluster with the operator, until `stop` completes. One
+/// process can run several playgrounds.
 ///
-/// The kubeconfig appears atomically once the operator is ready, and is removed on return.
+/// Once the operator is ready, atomically creates the file `options.kubeconfig`. Deletes that file before returning.
 ///
 /// # Errors
 /// If the cluster cannot start, or crashes.

@@ -64,7 +64,8 @@ pub(super) fn accept_port_forward(
     response.map_err(|error| ApiError::new(500, "InternalError", error.to_string()))
 }
 
-/// Returns the `Sec-WebSocket-Accept` header value. Fails for clients without [`WEBSOCKET_SUBPROTOCOL`], such as kubectl (SPDY).
+/// Accepts a WebSocket handshake, and returns the value for the response's `Sec-WebSocket-Accept` header. Fails if the
+/// client does not offer [`WEBSOCKET_SUBPROTOCOL`]. This includes kubectl, which forwards ports over SPDY.
 fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
@@ -155,8 +156,8 @@ async fn relay(socket: &mut PortForwardWebSocket, pod: Stream) -> tungstenite::R
     }
 }
 
-/// Closes the WebSocket, then reads until the client closes it too. Dropping a socket with unread data sends a TCP
-/// reset, which could make the client miss the last message.
+/// Closes the WebSocket, then discards incoming messages until the client closes it too. Without this, the socket could
+/// be dropped with unread data. That sends a TCP reset, which could make the client miss the server's last message.
 async fn close_and_drain(mut socket: PortForwardWebSocket) {
     let _ = socket.close(None).await;
     while let Some(Ok(_)) = socket.next().await {}

@@ -38,8 +38,9 @@ fn node_matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Returns the required anti-affinity terms that forbid placing `pod` near a pod in `placed`, whether `pod` or the
-/// placed pod declares them. Each term is paired with the placed pod's node, whose topology domain is off limits.
+/// Finds the required anti-affinity terms that keep `pod` away from the pods in `placed`. A term may come from `pod` or
+/// from a placed pod. Returns pairs of a term and the placed pod's node. `pod` must not be scheduled in that node's
+/// topology domain, as defined by the term.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PodWithNode],

@@ -1,6 +1,6 @@
 //! Scheduler filters, which decide whether a pod can run on a node.
 //!
-//! Invariants: a node is rejected with the first filter that fails, in kube-scheduler's order.
+//! Invariants: filters run in kube-scheduler's order. The first one that fails gives the reason for rejecting the node.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -46,8 +46,8 @@ impl fmt::Display for FilterFailure {
     }
 }
 
-/// The pods that already have a node, indexed for scheduling one pending pod. The index is built once per attempt, not
-/// once per candidate node, because there may be thousands of pods and dozens of nodes.
+/// An index of the pods that already have a node, used to find a node for one pending pod. One index serves all
+/// candidate nodes. Rebuilding it for each node would be slow with thousands of pods and dozens of nodes.
 pub(super) struct ScheduledPods<'a> {
     pub(super) placed: &'a [PodWithNode],
     by_node: BTreeMap<&'a str, Vec<&'a PodWithNode>>,

@@ -1,7 +1,7 @@
 //! Matches pod tolerations against node taints.
 //!
-//! By default, a pod tolerates the `unreachable` and `not-ready` taints for 300 seconds. In Kubernetes, an admission
-//! plugin adds these tolerations to every pod.
+//! A pod without a matching toleration still tolerates the `unreachable` and `not-ready` taints for 300 seconds. This
+//! imitates the Kubernetes admission plugin that adds those two tolerations to every pod.
 
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Computes the owner references of a StatefulSet's PVCs from its retention policy.
 //!
-//! Invariants: references to unrelated owners are preserved. A PVC that is still owned by a deleted StatefulSet or pod
-//! of the same name is not changed, so the garbage collector deletes it.
+//! Invariants: references to unrelated owners are preserved. After a StatefulSet or pod is recreated under the same
+//! name, a PVC may still be owned by the deleted one. Such a PVC is left unchanged, to be garbage collected.
 
 use serde_json::Value;
 
@@ -29,8 +29,9 @@ pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &s
     has_stale_owner(claim, POD_KIND, pod_name, pod_uid)
 }
 
-/// Returns the owner references that the StatefulSet's retention policy requires on the PVC, or `None` for no change.
-/// `in_range` is false if a scale-down removes the pod. `pod_uid` is empty if the pod does not exist yet.
+/// Returns the owner references that the PVC `claim` must have under the StatefulSet's retention policy, or `None` if
+/// no update is needed. The last three arguments describe the PVC's pod. `pod_uid` is empty if the pod does not exist
+/// yet. `in_range` is false if the pod is being removed by a scale-down.
 pub(super) fn updated_pvc_owner_references(
     claim: &Value,
     set: &Value,

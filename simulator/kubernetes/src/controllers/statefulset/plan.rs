@@ -28,8 +28,8 @@ pub(super) struct StatefulSetSpec {
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`, or `None` if `rollingUpdate` is absent. `None` is
-    /// not the same as 0: without a partition, a new pod may still be created from the old ControllerRevision.
+    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`, or `None` if `rollingUpdate` is absent. With
+    /// `Some(0)`, every new pod uses the latest ControllerRevision. With `None`, a new pod may still use the old one.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,
@@ -104,8 +104,8 @@ impl StatefulSetPods {
     }
 }
 
-/// Returns the pod and PVC actions that a StatefulSet needs next. `stale` lists the ordinals whose PVC is about to be
-/// garbage collected with a deleted pod. Those ordinals get no new pod until the PVC is gone.
+/// Returns the pod and PVC actions that a StatefulSet needs next. `stale` lists the ordinals whose PVC is still owned
+/// by a deleted pod. Such a PVC will be garbage collected, so its ordinal gets no new pod until the PVC is gone.
 pub(super) fn plan_stateful_set_actions(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
@@ -223,7 +223,7 @@ fn first_unavailable_pod_name<'a>(
 }
 
 /// Picks the pod that a rolling update replaces next: the outdated pod with the highest ordinal. Returns `None` if no
-/// pod is outdated, or while a pod with a higher ordinal is missing or unavailable.
+/// pod is outdated. Also returns `None`, to make the update wait, until all pods with higher ordinals are available.
 fn plan_rolling_update(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,

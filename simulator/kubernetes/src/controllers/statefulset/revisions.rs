@@ -1,7 +1,7 @@
 //! Creates, numbers and prunes a StatefulSet's ControllerRevisions (snapshots of its pod template).
 //!
-//! Invariants: equal templates share one revision. Rolling back to an old template gives its revision the highest
-//! number.
+//! Invariants: equal templates share one ControllerRevision. A rollback to an old template therefore reuses that
+//! template's ControllerRevision, and renumbers it as the newest.
 
 use std::{collections::BTreeSet, sync::Arc};
 

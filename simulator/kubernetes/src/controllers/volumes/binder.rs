@@ -35,8 +35,9 @@ pub struct VolumeBinder {
 
 struct PendingProvision {
     ready: Timestamp,
-    /// The PVC's `resourceVersion` when provisioning started. If the PVC has changed by the time the volume is ready,
-    /// binding is delayed until the next periodic resync, as after a write conflict in Kubernetes.
+    /// The PVC's `resourceVersion` when provisioning started. If the PVC changes during provisioning, real Kubernetes
+    /// hits a write conflict and binds the volume only at its next periodic resync. This field lets the simulator
+    /// detect such a change and delay binding in the same way.
     resource_version: String,
 }
 

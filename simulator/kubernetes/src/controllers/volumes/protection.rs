@@ -1,7 +1,7 @@
 //! Manages the `kubernetes.io/pvc-protection` and `kubernetes.io/pv-protection` finalizers.
 //!
-//! Invariants: a deleted PVC stays terminating while a scheduled, unfinished pod uses it. A bound volume stays until
-//! its PVC is gone.
+//! Invariants: deleting a PVC does not complete while a pod uses it. Only pods that are scheduled and have not finished
+//! count. Deleting a bound PersistentVolume does not complete until its PVC is gone.
 
 use serde_json::Value;
 

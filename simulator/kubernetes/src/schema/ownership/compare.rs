@@ -68,8 +68,8 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Records the differences between `old` and `new`, treating them as the kind `how`. Returns true if they were
-    /// compared as whole values, and false if their fields or items were compared.
+    /// Records the differences between `old` and `new`. `how` says whether to treat both as maps, lists or single
+    /// values. Returns true if they were compared as a whole, and false if their fields or items were compared.
     fn compare_as_kind(
         &mut self,
         how: TraversalKind,
@@ -131,8 +131,8 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Compares the items of a keyed list or set that `element` identifies, before (`old`) and after (`new`) a change.
-    /// Each slice normally holds at most one item. Several items with the same key are compared as one value.
+    /// Compares the old and new versions of one item in a keyed list or set. `element` is the item's key. `old` and
+    /// `new` are slices because a list may contain that key several times. Such duplicates are compared as one value.
     fn visit_items_with_key(
         &mut self,
         element: &PathElement,

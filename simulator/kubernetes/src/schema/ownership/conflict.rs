@@ -1,5 +1,5 @@
-//! Server-side apply errors, worded as by the real API server. That server returns HTTP 409 for conflicts, listing each
-//! conflict as a cause in the `Status`, and HTTP 500 for a type mismatch.
+//! The errors of server-side apply, with the same messages as in the real API server. There, a type mismatch is an HTTP
+//! 500. Conflicts are an HTTP 409, whose `Status` lists each conflict as one cause.
 
 use std::{collections::BTreeMap, fmt};
 

@@ -45,8 +45,8 @@ impl FieldSet {
         place.is_some_and(|place| place.member)
     }
 
-    /// Returns all paths, in the order that the API server uses in conflict messages: within each object, the paths of
-    /// its own fields come before the paths that lead deeper.
+    /// Returns all paths, in the order that the API server uses in conflict messages. At each level, the paths that end
+    /// there come before the paths that continue. For example, `.b` comes before `.a.x`.
     pub(super) fn paths(&self) -> Vec<ManagedFieldPath> {
         let mut paths = Vec::new();
         self.collect_paths(&ManagedFieldPath::default(), &mut paths);
@@ -106,8 +106,8 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Returns this set plus the parents of its paths, where those parents are declared properties. For example, `.a.b`
-    /// adds `.a`. Removing the result from an object then drops the parents too, instead of leaving them empty.
+    /// Returns this set plus each parent of its paths that the schema declares as a property. For example, `.a.b` adds
+    /// `.a`. Use the result to remove fields from an object without leaving their parents behind as empty objects.
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

@@ -1,5 +1,5 @@
-//! Computes the path element, such as `[port=80]`, that identifies each item of a keyed list or set. Items with the
-//! same identity are not an error here, because applying, comparing and merging each handle them differently.
+//! Computes the key, such as `[port=80]`, that identifies an item of a keyed list or set within a field path. Duplicate
+//! keys are not rejected here, because applying, comparing and merging each treat duplicates differently.
 
 use serde_json::Value;
 
@@ -13,8 +13,8 @@ pub(super) enum TraversalKind {
     List,
 }
 
-/// Returns whether server-side apply treats `value` as a single value, a map or a list. This follows the schema `node`.
-/// For a value without a schema ([`MergeShape::Open`]), it follows the JSON type.
+/// Decides how server-side apply treats `value`: as an indivisible value, a map or a list. The schema `node` normally
+/// decides. If the schema allows any content ([`MergeShape::Open`]), the JSON type of `value` decides.
 pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> TraversalKind {
     match &node.shape {
         MergeShape::Leaf | MergeShape::Scalar(_) => TraversalKind::Leaf,
@@ -28,11 +28,10 @@ pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> Traversa
     }
 }
 
-/// Returns the items of a list in order, each with the path element that identifies it.
+/// Returns the items of a keyed list or set in order, each paired with its key in a field path, such as `[port=80]`.
 ///
 /// # Errors
-///
-/// Returns the real API server's message for each item that cannot be identified.
+/// If no key can be computed for some items. Returns one message per such item, worded as by the real API server.
 pub(super) fn items_with_path_elements<'a>(
     node: &TypeNode,
     list: Option<&'a Value>,

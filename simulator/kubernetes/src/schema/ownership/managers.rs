@@ -17,8 +17,8 @@ pub(super) enum ManagerOperation {
     Update,
 }
 
-/// The key of one `managedFields` entry. A manager has one `Update` entry per API version, but a single `Apply` entry
-/// for all versions, so `api_version` is empty for `Apply`.
+/// Identifies one `managedFields` entry. `api_version` is set for `Update` entries, because a manager has one per API
+/// version. It is empty for `Apply` entries, because a manager has a single one that covers all versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ManagerId {
     pub(super) manager: String,

@@ -1,7 +1,7 @@
-//! Merges an applied configuration into the live object.
+//! The step of server-side apply that merges the request's object into the live object.
 //!
-//! Fields that the configuration omits are kept here; `prune` deletes them later if they have no owner. List items that
-//! the configuration names are put in its order. Other items keep their order from the live object.
+//! This step keeps the fields that the request omits; `prune` deletes them later if they have no owner. List items that
+//! appear in the request take the request's order. All other items keep their order from the live object.
 
 use serde_json::{Map, Value};
 
@@ -77,7 +77,8 @@ fn contains_element(items: &ListItems<'_>, element: &PathElement) -> bool {
 }
 
 /// Returns the order of the items after merging the applied list `new` into the live list `old`. Items in `new` keep
-/// their order. An item that is only in `old` is placed before the next item of `old` that is also in `new`.
+/// their order. An item that is only in `old` stays in front of the next item that both lists share. For example, `old
+/// = [x, a]` and `new = [a, b]` give `[x, a, b]`.
 fn merged_order(old: &ListItems<'_>, new: &ListItems<'_>) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();

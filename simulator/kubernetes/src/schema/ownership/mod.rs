@@ -57,8 +57,8 @@ pub struct Manager {
 /// skip the write.
 ///
 /// # Errors
-///
-/// Fails on conflicts unless `force` is set, or if the configuration does not match the schema or sets `managedFields`.
+/// If `applied` does not match the schema, or sets `managedFields`. Unless `force` is set, also fails if `applied`
+/// changes a field that another manager owns.
 pub fn apply(
     live: Option<&Value>,
     applied: &Value,
@@ -102,8 +102,8 @@ pub fn apply(
     Ok(result)
 }
 
-/// Returns `new` with its `managedFields` updated for a create, update or non-apply patch. `old` is `None` for a
-/// create.
+/// Updates `managedFields` for a write that is not a server-side apply: a create, an update or a patch. Returns `new`
+/// with the updated entries. `old` is the object before the write, or `None` for a create.
 #[must_use]
 pub fn track_update(
     old: Option<&Value>,
@@ -126,8 +126,8 @@ pub fn track_update(
     result
 }
 
-/// Detects a write that changes only `managedFields` timestamps, and reverts them in `new`. `new` then equals `live`,
-/// so the caller can skip the write.
+/// If `new` differs from `live` only in its `managedFields` timestamps, copies the timestamps from `live` into `new`.
+/// The two objects are then equal, so the caller can skip the write.
 pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
     if !compare::equal_except_metadata(live, new) {
         // Fast path: most writes change the content, so the managers need not be decoded.
@@ -154,7 +154,8 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     managers.iter().any(|(id, entry)| id.manager == manager && entry.set.contains(&path.0))
 }
 
-/// Returns the `managedFields` that an update is applied to: those that the client sent in `new`, or else the old ones.
+/// Returns the `managedFields` from which an update starts. Uses those that the client sent in `new`. Uses those of
+/// `old` instead if the client sent none, or if the update is to a subresource.
 fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
     let live = || old.map(managers::read_managed_fields).unwrap_or_default();
     if !manager.subresource.is_empty() {
@@ -190,8 +191,8 @@ fn zero_object_of_kind(schema: &TypeSchema, like: &Value) -> Value {
     empty
 }
 
-/// Returns the fields that this write can neither change nor own. A write to the `status` subresource ignores `spec`. A
-/// write to the object itself ignores `status`, if the kind has a `status` subresource.
+/// Returns the fields that a write by `manager` can neither change nor own. For a write to the `status` subresource,
+/// this is `spec`. For a write to the main resource, this is `status`, if the kind has a `status` subresource.
 fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     match manager.subresource.as_str() {
         "status" => FieldSet::from_paths([&["spec"][..]]),
@@ -200,7 +201,7 @@ fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     }
 }
 
-/// Removes the fields that no manager can own, such as `kind` and `metadata.uid`, from the entry of the manager `id`.
+/// Removes paths such as `kind` and `metadata.uid` from the `managedFields` entry `id`. No manager can own those.
 fn strip_unownable_fields(managers: &mut ManagedFields, id: &ManagerId) {
     let Some(entry) = managers.get_mut(id) else { return };
     let metadata = [

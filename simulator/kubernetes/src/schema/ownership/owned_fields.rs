@@ -1,6 +1,7 @@
-//! Computes the fields that a manager owns by applying a configuration.
+//! Computes the fields that a manager comes to own through a server-side apply.
 //!
-//! Map keys and list items are owned themselves. For a declared object property, only the fields inside are owned.
+//! The manager owns each map key and list item that it applies. For a nested object that the schema declares, such as
+//! `spec`, the manager owns the fields inside the object but not the object itself.
 
 use serde_json::Value;
 

@@ -76,8 +76,9 @@ fn insert_if_some(object: &mut Value, field: &str, value: Option<Value>) {
     }
 }
 
-/// Generates an object to apply, with map keys and list items drawn from `names`. Its other fields are set only if
-/// `single` is true, so that a test can generate two objects that have no field in common.
+/// Generates an object for server-side apply. Its labels and list items are named from `names`. Its other fields are
+/// the same for any `names`, so they are set only if `single` is true. A test can thus build two objects that share no
+/// field.
 fn config_with_names(names: &'static [&'static str], single: bool) -> impl Strategy<Value = Value> {
     let scalars = (option::of(0..3_i64), option::of(any_labels(&["a"])), option::of(0..3_i64));
     let lists = (

@@ -1,6 +1,7 @@
-//! The step of server-side apply that deletes the fields that a manager applied last time but now omits.
+//! The pruning step of server-side apply. It deletes the fields that were in a manager's previous apply request but are
+//! missing from the current one.
 //!
-//! Invariants: a field is deleted only if no manager owns it any more.
+//! Invariants: a field is kept if any manager still owns it.
 
 use serde_json::Value;
 

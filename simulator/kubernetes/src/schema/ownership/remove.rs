@@ -1,6 +1,7 @@
-//! Removes a set of fields from an object.
+//! Removes a set of field paths from an object.
 //!
-//! A map or list that loses all its entries becomes null. It is removed only if its own path is in the set.
+//! If all entries of a map or list are removed, the map or list becomes null. To remove the map or list itself, include
+//! its own path in the set.
 
 use serde_json::{Map, Value};
 

@@ -2,10 +2,10 @@
 //!
 //! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34). They matter to clients
 //! that set replicas with server-side apply:
-//! - A `managedFields` entry of type `Update` is specific to one API version, and `Scale` has its own version. A write
-//!   to `Scale` therefore moves that manager's replicas field to a second entry, which has no timestamp.
-//! - If a manager has two such entries, the next write reads only the last one.
-//! - A `Scale` with zero replicas omits the replicas field, so the field has no owner afterwards.
+//! - A write to `Scale` moves the replicas field from a manager's `Update` entry to a second entry without a timestamp.
+//!   The cause is that `Update` entries in `managedFields` are per API version, and `Scale` has its own version.
+//! - If a manager has two `Update` entries as a result, the next write reads only the last one.
+//! - After scaling to zero, the replicas field has no owner, because a `Scale` omits that field when it is zero.
 
 use serde_json::Value;
 

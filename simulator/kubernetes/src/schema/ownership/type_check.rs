@@ -1,7 +1,7 @@
-//! Type-checks an applied configuration against its schema.
+//! Type-checks the object in a server-side apply request against its schema.
 //!
-//! A configuration that passes has no unknown fields and no duplicate or unidentifiable list items. Required fields and
-//! limits are left to validation.
+//! Also rejects unknown fields, duplicate list items, and list items that lack the key that identifies them. Missing
+//! required fields and value limits are not checked here, but later, during validation.
 
 use serde_json::Value;
 

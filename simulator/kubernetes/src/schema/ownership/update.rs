@@ -1,6 +1,6 @@
 //! Updates `managedFields` after a write: detects conflicts, reassigns fields and limits the number of entries.
 //!
-//! Invariants: a removed field has no owner, and a changed field is owned only by the writer.
+//! Invariants: after a write, the writer is the only owner of each field that it changed. Removed fields have no owner.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ use super::{
 };
 use crate::schema::types::TypeSchema;
 
-/// Takes the fields that `change` touches away from all managers except `me`. Drops managers left without fields.
+/// Makes every manager except `me` give up the fields that `change` adds, modifies or removes. Then removes the
+/// managers that own no fields.
 ///
 /// # Errors
-///
-/// If another manager owns a changed field and `force` is not set, returns the conflicts and changes nothing.
+/// Unless `force` is set, fails if another manager owns an added or modified field. `managers` is then unchanged.
 pub(super) fn take_fields_from_other_managers(
     managers: &mut ManagedFields,
     me: &ManagerId,

@@ -50,8 +50,9 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     Ok(patched)
 }
 
-/// Rewrites a JSON patch `copy`, `replace` or `test` of a missing field to treat that field as null, as the real API
-/// server does (`partialDoc.get` in `evanphx/json-patch`). Returns `None` if the operation can be skipped.
+/// Adapts a JSON patch `copy`, `replace` or `test` that refers to a missing field, so that the field counts as null.
+/// The real API server does the same (`partialDoc.get` in `evanphx/json-patch`). Returns `None` for a `test` that
+/// expects null in a missing field, because that test passes and can be skipped.
 fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
     use PatchOperation::{Add, Copy, Replace, Test};
     let is_missing = |path: &str| {

@@ -1,4 +1,5 @@
-//! Pairs each part of an updated object with its old value, for validation. Items of lists without keys stay unpaired.
+//! Finds the old value of each field and list item in an updated object, so that validation can compare old and new.
+//! List items are matched by their key fields, so the items of a list without keys have no old value.
 
 use serde_json::Value;
 

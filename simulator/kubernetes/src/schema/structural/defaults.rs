@@ -1,6 +1,6 @@
-//! Applies schema defaults and drops invalid nulls.
+//! Fills in the default values from a CRD's schema, and drops nulls from fields that are not `nullable`.
 //!
-//! A default applies where a field is missing, or is null but not nullable. Defaulting recurses into default values.
+//! A field gets its default if it is missing or holds such a null. Fields inside a default value are defaulted too.
 
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
-//! Validates the string formats that a CRD schema can specify.
+//! Validates strings against the `format` in a CRD's schema, such as `date-time`.
 //!
-//! Formats that a real API server does not check, such as `int32`, are not checked here either. Rarely used formats are
-//! rejected as not modelled.
+//! Formats that a real API server does not check, such as `int32`, are not checked here either. Some rarely used
+//! formats are not modelled, and a schema that uses one of them is rejected.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 

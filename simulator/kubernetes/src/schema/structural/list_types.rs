@@ -1,6 +1,7 @@
 //! Validates that the items of sets and keyed lists (`x-kubernetes-list-type`) are unique.
 //!
-//! Each duplicate is reported once, at its second occurrence. The caller decides whether to tolerate old duplicates.
+//! Each duplicate is reported once, at its second occurrence. Duplicates that existed before an update are reported
+//! too; the caller decides whether to ignore them.
 
 use serde_json::{Map, Value};
 

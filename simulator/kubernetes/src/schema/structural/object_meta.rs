@@ -1,5 +1,5 @@
-//! Prunes the `metadata` of custom and embedded resources to the fields of `ObjectMeta` v1, and checks the type fields
-//! of embedded resources. Names and labels are not validated here.
+//! Removes all fields that `ObjectMeta` v1 does not define from the `metadata` of custom and embedded resources. Also
+//! checks that each embedded resource has an `apiVersion` and a `kind`. Names and labels are not validated here.
 
 use serde_json::Value;
 

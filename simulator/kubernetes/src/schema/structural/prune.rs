@@ -1,6 +1,7 @@
 //! Removes fields that a CRD's schema does not declare. `metadata` is handled separately, in `object_meta`.
 //!
-//! With `x-kubernetes-preserve-unknown-fields`, undeclared fields are kept, but declared ones are still pruned inside.
+//! An object marked `x-kubernetes-preserve-unknown-fields` keeps its undeclared fields. Pruning still continues inside
+//! that object's declared fields.
 
 use serde_json::Value;
 

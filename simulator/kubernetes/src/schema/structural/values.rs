@@ -1,7 +1,7 @@
-//! Validates an object against the value keywords of its structural schema.
+//! Validates an object's values against its structural schema, using keywords such as `type`, `enum` and `maximum`.
 //!
-//! On update, errors in unchanged values are ignored (validation ratcheting). Every applicable keyword is checked, in a
-//! fixed order.
+//! All keywords that apply to a value are checked, in a fixed order. On update, errors in unchanged values are ignored
+//! (validation ratcheting).
 
 mod limits;
 
@@ -21,8 +21,8 @@ pub(super) fn validate(object: &Value, old: Option<&Value>, root: &Schema) -> Ve
 #[derive(Debug, Default)]
 pub(super) struct CheckResults {
     errors: Vec<FieldError>,
-    /// The number of checks that passed. If all branches of an `anyOf` or `oneOf` fail, the errors of the branch with
-    /// the highest count are reported.
+    /// The number of checks that passed. Used when all branches of an `anyOf` or `oneOf` fail: the branch that passed
+    /// the most checks is the closest match, so its errors are the ones reported.
     passed: usize,
 }
 
@@ -54,7 +54,8 @@ fn validate_value(
     outcome
 }
 
-/// Validates `value` even if the update left it unchanged. Its unchanged fields and items still have errors ignored.
+/// Validates `value`, and reports its errors even if it equals `old`. Ratcheting is off only for `value` itself: errors
+/// inside its unchanged fields and items are still ignored.
 fn validate_without_ratcheting(
     value: &Value,
     old: Option<&Value>,

@@ -22,8 +22,8 @@ pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
-    /// An empty object of this kind, as Go serializes it. A create is treated as an update of this object, so fields
-    /// that are already present in it, such as an empty `spec`, are not listed in `managedFields`.
+    /// An empty object of this kind, as Go serializes it. To compute `managedFields` for a create, the new object is
+    /// compared with this one. Fields that this one already has, such as an empty `spec`, therefore get no owner.
     pub(super) zero: Value,
     /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,
@@ -161,8 +161,9 @@ impl TypeNode {
         }
     }
 
-    /// Whether the schema declares a property named `field`, as opposed to allowing it as a map key. A manager that
-    /// sets a map key owns that key, but a manager that sets a declared object property owns only the fields inside.
+    /// Whether `field` is a property that the schema declares, as opposed to an arbitrary map key. This affects
+    /// ownership. Applying a map key makes the manager own the key itself. Applying a declared property that holds an
+    /// object makes the manager own only the fields inside that object.
     pub(super) fn declares_field(&self, field: &str) -> bool {
         matches!(&self.shape, MergeShape::Map { fields, .. } if fields.contains_key(field))
     }

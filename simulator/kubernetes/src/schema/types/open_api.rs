@@ -1,7 +1,8 @@
-//! Builds a [`TypeSchema`] from an OpenAPI schema. For validation, see `structural`.
+//! Builds a [`TypeSchema`], which says how to merge fields, from an OpenAPI schema. For validation, see `structural`.
 //!
-//! Reads `x-kubernetes-list-type`, `-list-map-keys`, `-map-type`, `-patch-strategy`, `-patch-merge-key` and
-//! `-preserve-unknown-fields`. Custom and embedded resources always get the standard object metadata.
+//! Reads these `x-kubernetes-*` extensions: `list-type`, `list-map-keys`, `map-type`, `patch-strategy`,
+//! `patch-merge-key` and `preserve-unknown-fields`. The `metadata` of custom and embedded resources always has the
+//! standard schema.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,8 +13,8 @@ use super::{
     builtin_schemas::{recorded_schemas, ref_name},
 };
 
-/// Timestamp fields that Go serializes even when unset (`omitempty` ignores structs), although OpenAPI marks them
-/// optional.
+/// Timestamp fields that appear in a serialized object even when they are unset. OpenAPI marks them as optional, but
+/// they are structs in Go, and Go's `omitempty` never omits a struct.
 const ALWAYS_SERIALIZED_TIME_FIELDS: [&str; 5] = [
     "eventTime",
     "firstTimestamp",
@@ -67,8 +68,9 @@ fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
     fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
 }
 
-/// Converts an OpenAPI `schema` to a [`TypeNode`]. `open` means that unknown fields are allowed because an ancestor
-/// sets `x-kubernetes-preserve-unknown-fields`. Server-side apply, unlike pruning, applies that to all descendants.
+/// Converts an OpenAPI `schema` to a [`TypeNode`]. `open` is true if an ancestor of `schema` sets
+/// `x-kubernetes-preserve-unknown-fields`. Unknown fields are then allowed in `schema` too, because server-side apply
+/// extends that setting to all descendants. Pruning does not extend it.
 fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
 }

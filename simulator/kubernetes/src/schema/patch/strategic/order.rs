@@ -32,8 +32,9 @@ fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
-/// Orders the items of `merged`, a list that a strategic merge patch produced. The order comes from `order` (the
-/// `$setElementOrder` list), or else from `patch`. Items not named there are interleaved by their position in `live`.
+/// Sorts `merged`, the list that resulted from applying the strategic merge patch `patch` to the list `live`. Items
+/// follow `order` (the `$setElementOrder` list) if it is set, and the order of `patch` otherwise. Any remaining items
+/// are placed between those, according to their position in `live`.
 pub(super) fn order_merged_items(
     merged: Vec<Value>,
     live: &[Value],

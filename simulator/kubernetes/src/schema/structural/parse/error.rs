@@ -9,8 +9,8 @@ pub enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
-        /// The location of the error, such as `openAPIV3Schema.properties[spec].type`. It is relative to the schema,
-        /// because the schema's own path in the CRD depends on the CRD's list of versions.
+        /// The location of the error, such as `openAPIV3Schema.properties[spec].type`. The path starts at the schema,
+        /// not at the root of the CRD, because the part before the schema depends on the CRD's list of versions.
         path: String,
         /// The error message, such as `Required value: must not be empty for specified object fields`.
         problem: String,

@@ -9,8 +9,8 @@ use crate::schema::structural::{
     values,
 };
 
-/// JSON Schema keywords that a structural schema must not use. Unknown keywords are ignored, because the API server
-/// drops them when it decodes the CRD.
+/// JSON Schema keywords that are an error in a structural schema. A keyword that the API server does not know at all is
+/// not an error, because the server drops it while decoding the CRD.
 const FORBIDDEN_KEYWORDS: &[&str] =
     &["$ref", "additionalItems", "definitions", "dependencies", "patternProperties"];
 

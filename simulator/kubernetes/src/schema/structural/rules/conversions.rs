@@ -1,7 +1,7 @@
-//! CEL type names and conversion functions: `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`. As CEL specifies,
-//! converting a value to the type that it already has is allowed.
+//! CEL type names and conversion functions: `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`. A conversion also
+//! accepts a value that already has the target type, as CEL specifies.
 //!
-//! Invariants: `type(x)` returns the same value as the type's name, so comparisons such as `type(1) == int` work.
+//! Invariants: a type name such as `int` evaluates to the value that `type` returns, so `type(1) == int` is true.
 
 #![expect(clippy::disallowed_types, reason = "the CEL library's API requires HashMap")]
 

@@ -1,6 +1,6 @@
-//! Checks that the fields that a CEL rule reads from `self` and `oldSelf` exist in the schema.
+//! Type-checks field accesses in CEL rules: each field that is read from `self` or `oldSelf` must exist in the schema.
 //!
-//! A misspelled field is thus rejected when the CRD is created. Operators and functions are not type-checked.
+//! This rejects a misspelled field as soon as the CRD is created. CEL operators and functions are not type-checked.
 
 use kube_cel::cel::{
     IdedExpr,
@@ -10,14 +10,14 @@ use kube_cel::cel::{
 use super::cel_value;
 use crate::schema::structural::schema::{JsonType, Schema};
 
-/// The inferred type of a CEL expression: its schema, and whether it is a whole Kubernetes object with metadata. `None`
-/// if unknown, because the expression is not a field of `self` or `oldSelf`, or that field has no schema.
+/// The inferred type of a CEL expression, as its schema and a flag that is true for a whole Kubernetes object. Only
+/// `self`, `oldSelf` and those of their fields that have a schema get a type. Any other expression has `None`.
 type InferredType<'a> = Option<(&'a Schema, bool)>;
 
-/// Type-checks a CEL rule against `schema`. `object` is true if `self` is a whole Kubernetes object.
+/// Type-checks a CEL rule. `schema` describes the rule's `self` variable. `object` is true if that variable holds a
+/// whole Kubernetes object, as opposed to one of its fields.
 ///
 /// # Errors
-///
 /// Returns the real API server's message if the rule uses an undefined field or does not evaluate to a boolean.
 pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
     match infer_schema(rule, schema, object)? {

@@ -1,5 +1,5 @@
-//! The functions that CEL rules may call. A rule is accepted only if all its functions exist, so evaluation never fails
-//! on a missing one.
+//! The functions that CEL rules may call. A rule that calls any other function is rejected when it is compiled, so a
+//! missing function never causes an error during evaluation.
 
 use std::sync::LazyLock;
 
@@ -8,7 +8,8 @@ use simulator_net::determinism::run_with_fixed_entropy;
 
 use super::conversions;
 
-/// A CEL context with all supported functions. It is shared because building it is slower than evaluating most rules.
+/// The CEL context that holds all supported functions. All rules share this one instance, because building a context
+/// takes longer than evaluating a typical rule.
 pub(super) static CEL_FUNCTIONS_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| {
     run_with_fixed_entropy(|| {
         let mut context = Context::default().with_all();

@@ -1,7 +1,7 @@
 //! Compiles and evaluates one CEL validation rule.
 //!
-//! A rule that fails to evaluate counts as violated. Types are checked at evaluation, not at compilation, and the cost
-//! budget is not modelled.
+//! If evaluating a rule raises an error, the rule counts as violated. Type errors are found only during evaluation, not
+//! during compilation. Kubernetes' limit on the cost of a rule is not modelled.
 
 use std::cell::OnceCell;
 
