@@ -1,7 +1,7 @@
 //! Creates many EtcdClusters and measures how quickly the operator responds to spec changes.
 //!
-//! A response is a status whose `observedGeneration` matches the spec. Times come from tokio's clock, which is virtual
-//! in a simulation.
+//! The operator has responded once `status.observedGeneration` equals the generation of the changed spec. Times come
+//! from tokio's clock, so in a simulation they are simulated time.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! Measures the simulation cost of idle clusters and the operator's calls while they are idle.
+//! Measures two costs of idle clusters: the cost of simulating them, and the number of calls that the operator makes.
 //!
-//! Calls are counted in the operator's client, so none are missed.
+//! The calls are counted inside the operator's client, so none are missed.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ use crate::{
 
 /// How many etcd members the benchmark plans for each simulated node. A node can hold more.
 const MEMBERS_PER_NODE: usize = 60;
-/// IP addresses to reserve besides those of members and nodes: for the API server, the operator and the user, plus
-/// spares, because a released address is not reused immediately.
+/// How many IP addresses to reserve in addition to those of members and nodes. The API server, the operator and the
+/// user need some. The rest are spares, which are needed because a released address is not reused immediately.
 const EXTRA_IP_COUNT: usize = 16;
 
 /// The size and duration of an idle benchmark.

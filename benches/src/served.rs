@@ -1,6 +1,7 @@
-//! Measures an operator process with idle clusters, against `simulator serve` in real time.
+//! Measures, in real time, an operator process that manages idle clusters.
 //!
-//! Both child processes are killed when the measurement ends, unless this process is killed first.
+//! The operator and the simulator (`simulator serve`) run as child processes. Both are killed when the measurement
+//! ends. If the benchmark process itself is killed, they keep running.
 
 use std::{
     error::Error,

@@ -1,16 +1,16 @@
-//! Limits on the API requests of an idle operator: no writes except to Leases, and a bounded request rate.
+//! Limits on the API requests of an idle operator: it may write only Leases, and its request rate is capped.
 //!
-//! Source: an operator that writes a different status each time triggers its own reconciles forever and loads a shared
-//! API server. By the Kubernetes API conventions, controllers are level-driven, and a reconcile that finds no
-//! difference writes nothing.
+//! Source: by the Kubernetes API conventions, controllers are level-driven, so a reconcile that finds no difference
+//! writes nothing. If an operator instead writes a different status each time, each write triggers another reconcile.
+//! This endless loop puts load on the shared API server.
 
 use std::{collections::BTreeMap, time::Duration};
 
 /// The API request rate allowed for an idle operator. Leaves room for renewing watches.
 const MAX_IDLE_REQUESTS_PER_MINUTE: u64 = 60;
 
-/// Checks that the API requests made over an idle period are within the limits. `kubernetes` counts requests by `VERB
-/// resource`.
+/// Checks that the operator stayed within its request limits during an idle period of length `during`. `kubernetes`
+/// holds the number of API requests of each kind, with keys such as `GET pods`.
 ///
 /// # Errors
 /// Describes the limit that was exceeded.

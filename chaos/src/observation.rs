@@ -1,7 +1,7 @@
 //! A snapshot of an EtcdCluster, its pods and its etcd members, taken independently of the operator's code.
 //!
-//! Anything that did not answer is `None`. A snapshot is not atomic: the resource, the pods and the members are read in
-//! that order within a few milliseconds. Checks that compare them must allow for this.
+//! A value is `None` if its source did not answer. The EtcdCluster, the pods and the members are read in that order, a
+//! few milliseconds apart. A check that compares them must allow for changes between the reads.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -236,8 +236,9 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether `member` belonged to a cluster that an in-place restore replaced before `call`. True if the user has
-    /// requested a restore and `member` is no voter. Takes the voters from `call` if known, else from `self`.
+    /// Whether an in-place restore had already replaced the cluster of `member` when the operator made `call`. This is
+    /// assumed if the user has requested a restore and `member` is not among the voters. The voters are those recorded
+    /// with `call`, or those in this observation if `call` recorded none.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         let listed = || self.newest_member_list().map(|(_, list)| list.voter_ids());

@@ -8,8 +8,9 @@ use operator::k8s::quantity::to_thousandths;
 use crate::{Observation, observation::ObservedCluster};
 
 impl Observation {
-    /// Checks that the cluster has exactly `count` healthy voters that agree on the membership and the leader, has no
-    /// learners or extra pods, matches its spec, and has an up-to-date status.
+    /// Checks that the cluster has converged. It must have exactly `count` healthy voters, and no learners or extra
+    /// pods. The voters must agree on the membership and the leader. The cluster must match its spec and have a current
+    /// status.
     ///
     /// # Errors
     /// Describes the first unmet requirement.
@@ -51,7 +52,8 @@ impl Observation {
         Ok(())
     }
 
-    /// Checks that `count` healthy voters agree on the membership and the leader. Ignores the status.
+    /// Checks that the cluster consists of `count` healthy voters that agree on the membership and the leader. Does not
+    /// look at the EtcdCluster's status.
     ///
     /// # Errors
     /// Describes the first unmet requirement.

@@ -1,8 +1,7 @@
-//! Decodes text files (UTF-8 with or without a BOM, or UTF-16) and normalizes the typographic quotes, spaces and dashes
-//! of pasted text.
+//! Decodes text files, and replaces the typographic quotes, spaces and dashes of pasted text with plain ones.
 //!
-//! Invariants: any other encoding is rejected with a line number, never guessed; text inside straight quotes is not
-//! changed.
+//! Invariants: the encoding must be UTF-8 (with or without a BOM) or UTF-16, and is never guessed. Any other encoding
+//! causes an error with a line number. Text inside straight quotes is never changed.
 
 pub use crate::compat::text::*;
 use std::{fs, io, path::Path};
@@ -110,8 +109,8 @@ pub fn normalize_shell_line(line: &str) -> String {
     plain
 }
 
-/// Replaces typographic characters in a shell script, like [`normalize_shell_line`]. Works line by line, so that an
-/// apostrophe in a comment is not taken for a quote that spans the following lines.
+/// Applies [`normalize_shell_line`] to each line of a shell script, to replace typographic characters. If the script
+/// were handled as a whole, an apostrophe in a comment would open a quote that runs into the following lines.
 #[must_use]
 pub fn normalize_shell_script(text: &str) -> String {
     text.split_inclusive('\n').map(normalize_shell_line).collect()

@@ -1,8 +1,8 @@
 //! Liveness check: once faults and edits stop, the cluster converges to its spec from every state.
 //!
-//! A fault-free run reverts bad edits, refreshes the caches and takes every enabled step. Two deterministic schedules
-//! are checked: one prefers steps of etcd and Kubernetes, the other prefers reconcile passes. A run ends early when it
-//! reaches a state that is already known to converge.
+//! From each state, the check reverts bad spec edits, refreshes the operator's caches, and takes steps until none is
+//! left. It does so in two fixed orders: one prefers steps of etcd and Kubernetes, the other prefers reconcile passes.
+//! It stops early at a state that is already known to converge.
 
 use crate::{
     decision::DecisionCache,
@@ -47,10 +47,12 @@ impl ConvergenceChecker {
         Self { by_schedule: schedules.map(|schedule| (schedule, FingerprintSet::new())) }
     }
 
-    /// Checks that `world` reaches its spec if no more faults occur. Tries each step order ([`StepPriority`]).
+    /// Checks that the cluster in `world` reaches its spec if no more faults occur. The check runs once for each
+    /// [`StepPriority`], which decides the order of the steps.
     ///
     /// # Errors
-    /// Returns the failing steps and the safety rule they break, or [`BrokenRule::Stuck`] if the spec is never reached.
+    /// Returns the steps taken and the safety rule that they break, or [`BrokenRule::Stuck`] if the spec is never
+    /// reached.
     pub fn check_convergence(
         &mut self,
         world: &World,

@@ -1,6 +1,7 @@
-//! Runs the real planner, audit and status code on an [`OperatorView`], and converts the result to model types.
+//! Runs the operator's real planner, plan audit and status code on an [`OperatorView`] (what the operator observes),
+//! and converts the result to model types.
 //!
-//! Results are memoized by view, which is sound because the planner is a pure function.
+//! Each result is cached by its input. That is sound because the planner is a pure function.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 

@@ -56,8 +56,8 @@ impl World {
         }
     }
 
-    /// Bootstraps the cluster once a majority of the members with `initial-cluster-state: new` is running. All of them
-    /// become voters.
+    /// Bootstraps the cluster if a majority of the initial members (those with `initial-cluster-state: new`) is
+    /// running. Every initial member becomes a voter, even if it is not running.
     fn try_bootstrap(&mut self) {
         let initial = || ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
         let running = initial().filter(|slot| self.is_running(*slot)).count();
@@ -72,8 +72,8 @@ impl World {
         self.formed = true;
     }
 
-    /// Whether etcd accepts this membership change. It adds a member only while all voters are connected, and removes a
-    /// voter only if a connected majority remains.
+    /// Whether etcd accepts `change`. Every change needs a leader. Adding a member requires all voters to be connected.
+    /// Removing a voter requires a majority of the remaining voters to be connected.
     pub fn accepts_membership_change(
         &self,
         change: MembershipChange,
@@ -225,8 +225,9 @@ impl World {
         }
     }
 
-    /// Whether so many voters have lost their data that quorum can never return. A voter that never had data counts as
-    /// lost too if its configuration file requires existing data ([`File::Started`]).
+    /// Whether so many voters have lost their data that quorum can never return. A voter that never had data also
+    /// counts as lost if it cannot start empty, because its configuration file expects existing data
+    /// ([`File::Started`]).
     pub fn is_quorum_permanently_lost(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {

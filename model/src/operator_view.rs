@@ -1,6 +1,7 @@
-//! The part of a [`World`] that the operator can observe.
+//! The part of the model's state ([`World`]) that the operator can observe.
 //!
-//! [`OperatorView::cache_key`] encodes everything that the planner reads, so plans can be cached by that key.
+//! [`OperatorView::cache_key`] encodes every input of the planner. Equal keys thus give equal plans, which can be
+//! cached.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -46,8 +47,8 @@ pub struct OperatorView {
 }
 
 impl OperatorView {
-    /// Builds what the operator observes of `world`. A member answers the operator only if it is running, the
-    /// operator's cache has its current pod, and its ordinal is not `unreachable`.
+    /// Returns the part of `world` that the operator can observe. A member answers the operator only if it is running
+    /// and its current pod is in the operator's cache. The member with the ordinal `unreachable` never answers.
     #[must_use]
     pub fn from_world(world: &World, age: TimeSinceChange, unreachable: Option<usize>) -> Self {
         let kube = *world.cached_kube_state();

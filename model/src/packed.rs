@@ -116,8 +116,8 @@ impl PackedWorld {
         world
     }
 
-    /// Returns a 64-bit hash of the state. Among n states, the probability of a collision is about n²/2⁶⁵: one in 100
-    /// 000 for twenty million.
+    /// Returns a 64-bit hash of the state. The chance that any two of n states have the same hash is about n²/2⁶⁵. For
+    /// twenty million states, that is one in 100,000.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         hash_words(&self.0)

@@ -1,7 +1,7 @@
 //! Models one reconcile pass (observe, plan, apply objects, act, write the status) and the points at which it can fail.
 //!
-//! Like the real operator, the model rechecks the desired size, the pod or the PVC before it acts. A deletion affects
-//! only the object that was observed, never a replacement with the same name.
+//! The operator's cache may be stale. So before an action, the model rereads what the action depends on (the desired
+//! size, the pod or the PVC), as the real operator does. A deletion never hits a newer object with the same name.
 
 use operator::plan::RemovalReason;
 
@@ -102,8 +102,8 @@ fn apply_decision(
     Ok(after)
 }
 
-/// Models creating a cluster from prepared data: fills the volumes of `members` voters and records the cluster ID. This
-/// is one step, since no member runs meanwhile. Like the real operator, it does nothing if an ID is already recorded.
+/// Models creating a cluster from prepared data: fills the volumes of `members` voters and records the cluster ID. Does
+/// nothing if an ID is already recorded, like the real operator. One model step suffices, as no member is running yet.
 fn bootstrap_from_seeded_volumes(world: &mut World, members: u8) {
     if world.kube.has_id {
         return;
@@ -122,8 +122,9 @@ fn bootstrap_from_seeded_volumes(world: &mut World, members: u8) {
     (world.kube.has_id, world.formed) = (true, true);
 }
 
-/// Models the operator writing the ConfigMap and StatefulSet, if they differ from its cached copies. Like the real
-/// operator, it skips a write that would bootstrap an existing cluster or scale to zero from an outdated spec.
+/// Models how the operator writes the ConfigMap and StatefulSet. Each is written only if it differs from its cached
+/// copy. As in the real operator, two dangerous writes are skipped: a ConfigMap that would bootstrap an existing
+/// cluster again, and a StatefulSet that is scaled to zero because the cached spec is outdated.
 fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) {
     let read = *world.cached_kube_state();
     let differ =
@@ -148,8 +149,8 @@ fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) 
     }
 }
 
-/// Whether the last-moment checks let `act` proceed. The operator rereads the spec, pod or PVC before it removes a
-/// member, and the API server deletes a pod only if the pod is unchanged.
+/// Whether the checks made just before `act` still pass. Before removing a member, the operator rereads the spec, pod
+/// or PVC to confirm the reason. For a restart, the API server deletes the pod only if it matches the cached copy.
 fn preconditions_hold(world: &World, act: ModelAction) -> bool {
     let cached = world.cached_kube_state();
     match act {
@@ -200,8 +201,9 @@ fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
     }
 }
 
-/// Stores the member status entries from `decision` in `after`. An entry whose member has since been removed becomes
-/// [`RecordedMember::Earlier`]. An entry whose PVC has since been replaced gets [`Volume::Other`].
+/// Models the status write: copies each member's status entry from `decision` to `after`. The entries may be outdated.
+/// If the member has been removed since the decision, its entry is marked [`RecordedMember::Earlier`]. If its PVC has
+/// been replaced, the entry's volume is marked [`Volume::Other`].
 fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
     for slot in ordinals() {
         let mut record = decision.records[slot];

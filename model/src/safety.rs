@@ -1,7 +1,7 @@
-//! Safety rules for the operator's actions.
+//! Safety rules that the model checker applies to each action of the operator.
 //!
-//! Unlike the plan audit, which checks the observed state, these rules check the true state. An action is checked when
-//! the operator requests it, even if etcd would reject it.
+//! The rules use the true state of the cluster, whereas the operator's own audit of its plan sees only the observed
+//! state. An action is checked as soon as the operator requests it, even if etcd would reject it.
 
 use operator::plan::{RemovalReason, RestartReason};
 
@@ -69,7 +69,8 @@ pub enum BrokenRule {
     Stuck(String),
 }
 
-/// Checks that a reconcile pass neither scales away a member that has data nor bootstraps an existing cluster again.
+/// Checks two safety rules for the reconcile pass that turned `before` into `after`. A scale-down must not remove the
+/// pod of a member that has data, unless the desired size is 0. An existing cluster must not be bootstrapped again.
 pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(), BrokenRule> {
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);

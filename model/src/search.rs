@@ -1,7 +1,7 @@
-//! Breadth-first search of every state within the bounds.
+//! Breadth-first search of every model state within the configured bounds.
 //!
-//! The order is deterministic, and the first violation found has a shortest trace. Only a state's 64-bit fingerprint
-//! and its parent are stored; the steps of a trace are recomputed when it is needed.
+//! The order is deterministic. Because it is breadth-first, no violation takes fewer steps than the first one found.
+//! For each state, only a 64-bit hash and its parent are stored. The steps to a state are recomputed when needed.
 
 use operator::api::version::EtcdVersion;
 

@@ -1,6 +1,7 @@
-//! Enumerates the transitions from a state, in a fixed order.
+//! Lists the transitions that are possible from a model state, in a fixed order.
 //!
-//! Normal steps are free. Each spec edit and each failure uses one of the remaining edits or faults.
+//! A state has a budget of spec edits and a budget of faults. Each spec edit or failure uses one unit of its budget.
+//! Other steps are not limited.
 
 use std::fmt;
 

@@ -1,11 +1,11 @@
-//! Model-checks certificate rotation: within the bounds, no order of events may cause a rejected TLS connection.
+//! Model-checks certificate rotation: in every explored order of events, no TLS connection may be rejected.
 //!
-//! Members may restart at any time, and the user may replace the CAs or supply an external certificate at any time.
-//! Mounted Secrets update late: after any delay for members, and for the user within the time that the operator gives
-//! clients to pick up a new CA.
+//! At any time, a member may restart, and the user may replace the CAs or supply an external certificate. A changed
+//! Secret reaches the mounted files with a delay. For members, the delay is unlimited. For the user's client, it is at
+//! most the time that the operator gives clients to load a new CA.
 //!
-//! The operator's real code decides each step, on real certificates. A state records only the signer of each
-//! certificate, so equivalent states are merged. Expiry and renewal are tested in the operator instead.
+//! The operator's real code decides each step, on real certificates. A state records only which CA signed each
+//! certificate, so states that differ in nothing else are merged. Expiry and renewal are left to the operator's tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -277,8 +277,8 @@ impl<'a> CertificateFixtures<'a> {
         next
     }
 
-    /// Whether the CA bundles in set `next` trust the server and peer certificates in set `shown`. The peer client
-    /// certificate is not checked: the operator cannot observe it, and it is always rotated along with the other two.
+    /// Whether the CA bundles of certificate set `next` trust the server and peer certificates of set `shown`. The peer
+    /// client certificate is left out, because the operator cannot observe it. It always rotates with the other two.
     fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
         let (shown, next) = (&self.sets[shown], &self.sets[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
@@ -387,7 +387,8 @@ impl TrustState {
     }
 }
 
-/// Checks that rotating certificates with `rule` never breaks a TLS connection, for up to `changes` CA replacements.
+/// Checks that certificate rotation never causes a rejected TLS connection. `rule` computes each rotation step. The
+/// search covers every order of events in which the user replaces the CAs at most `changes` times.
 #[must_use]
 pub fn check_certificate_rotation(rule: RotationRule<'_>, changes: u8) -> CertRotationReport {
     let mut certs = CertificateFixtures::new(rule, changes);

@@ -1,7 +1,8 @@
-//! The model's state space: an abstract etcd cluster and its Kubernetes objects.
+//! The state that the model checker explores: an abstract etcd cluster and its Kubernetes objects.
 //!
-//! A state holds only what can affect the planner. To stay finite, the model replaces IDs, UIDs and times with
-//! relations, such as "belongs to an earlier member". Equal states have the same successors.
+//! A state holds only what can affect the planner. It stores no IDs, UIDs or times, as these would allow infinitely
+//! many states. Instead it stores relations, such as "belongs to an earlier member". Equal states have the same
+//! successors.
 
 /// The number of ordinals in the model, and so the largest cluster size.
 pub const MAX_MEMBERS: usize = 5;

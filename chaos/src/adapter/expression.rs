@@ -1,7 +1,8 @@
-//! CEL expressions with which an adapter reads an operator's resources. The dialect is that of CRD validation rules.
+//! CEL expressions that read values from a third-party operator's resources. They use the CEL dialect of CRD
+//! validation.
 //!
-//! An evaluation error is taken to mean that the operator has not reported the value yet. Each expression keeps its
-//! last result, to help with debugging the adapter.
+//! If an expression fails to evaluate, the operator is assumed not to have reported the value yet. Each expression
+//! remembers its last result, to help with debugging the adapter file that defines it.
 
 use std::sync::LazyLock;
 
@@ -105,8 +106,9 @@ impl Expression {
     }
 }
 
-/// Converts JSON to a CEL value with signed integers. The CEL library's own conversion makes positive numbers unsigned,
-/// and CEL cannot add a signed literal such as `1` to an unsigned number.
+/// Converts JSON to a CEL value in which integers are signed. The CEL library's own conversion makes positive numbers
+/// unsigned. An expression like `x + 1` would then fail, because the literal is signed and CEL cannot mix the two
+/// types.
 #[expect(clippy::disallowed_types, reason = "CEL maps require it; adapters only run in real time")]
 fn json_to_cel(value: &Value) -> Cel {
     match value {

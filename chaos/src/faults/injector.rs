@@ -1,6 +1,6 @@
 //! Starts and ends faults, and tracks the active ones.
 //!
-//! Invariant: a fault is tracked from before it starts until it has been undone.
+//! Invariant: a fault is added to the active ones before it takes effect, and removed only after it has been undone.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,8 +13,8 @@ use crate::{
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
-/// How long the operator's view of the cluster may stay stale after a fault ends. The operator's watches need up to 8 s
-/// to reconnect. Its next poll of the etcd members may then have to wait for unresponsive members.
+/// How long the operator may still have outdated information after a fault ends. This allows up to 8 s for its watches
+/// to reconnect, plus time for its next poll of etcd, which may have to wait for members that do not respond.
 const OPERATOR_RECOVERY_PERIOD: Duration = Duration::from_secs(15);
 
 pub struct FaultInjector {

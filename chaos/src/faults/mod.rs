@@ -47,8 +47,9 @@ use crate::{
 /// Defines one kind of fault: its syntax, its properties, and how to inject it.
 #[derive(Debug)]
 pub struct FaultDefinition {
-    /// The fault's syntax in scenario files. It may contain `<member>` (the target), `<duration>`, `<nth> <call>` (the
-    /// triggering operator call), `<peer>` (the other end of a link), `<delay>` and `<factor>` (the fault's strength).
+    /// The fault's syntax in scenario files. It may contain the placeholders `<member>` (the member to hit),
+    /// `<duration>`, `<nth> <call>` (the operator call that triggers the fault), `<peer>` (the member at the other end
+    /// of a network link), and `<delay>` and `<factor>` (how strong the fault is).
     pub words: &'static str,
     /// The fault's former scenario syntax, still accepted. If set, it determines the fault's name and random seed.
     pub older_words: Option<&'static str>,
@@ -67,8 +68,8 @@ pub struct FaultDefinition {
     pub is_expensive: bool,
     /// Whether the fault can hit this member right now. A fault that targets no member gets `FaultVictim::default()`.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Returns the name of the coverage target that a fuzzing campaign should reach with this fault, such as a stale
-    /// read. The argument is the operator call that triggers the fault. `None` if there is no such target.
+    /// Returns the name of a situation that fuzzing should reach with this fault, such as a stale read, or `None` if
+    /// there is none. The name is used to track coverage. The argument is the operator call that triggers the fault.
     pub meets: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. The function must register its undo steps before it breaks anything.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
@@ -261,16 +262,18 @@ impl Fault {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether the fault hits whichever member or backup object is available when it starts. If none is, the run does
-    /// not fail: a scheduled fault waits, and an immediate fault is reported as untested.
+    /// Whether the fault picks any available member or backup object as its target when it starts. For such a fault,
+    /// finding no target does not fail the run. If the fault was scheduled, it waits for a target. If it had to start
+    /// immediately, it is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)
             || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
-    /// Returns the random seed for the `nth` injection of this kind of fault, derived from the run's seed `run`. Time
-    /// and other kinds of fault do not affect it, so shrinking a scenario usually keeps the fault's random choices.
+    /// Derives the random seed for the `nth` injection of this kind of fault from the run's seed `run`. The seed does
+    /// not depend on time or on other kinds of fault. So when steps are removed to minimize a failing scenario, the
+    /// fault usually still makes the same random choices.
     pub fn derive_seed(&self, run: Seed, nth: u64) -> Seed {
         run.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
     }

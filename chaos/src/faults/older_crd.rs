@@ -1,7 +1,7 @@
 //! Replaces the EtcdCluster CRD with a random older revision, so that the API server prunes the newer fields.
 //!
-//! When the fault ends, the current CRD is reapplied. The simulated user then sets the pruned spec fields back to their
-//! values from before the fault, as the manual instructs. Edits to those fields during the fault are lost.
+//! When the fault ends, the current CRD is applied again. The simulated user then follows the manual and resets the
+//! pruned spec fields to their values from before the fault. This discards any edits made to them during the fault.
 
 use std::sync::Arc;
 
@@ -22,8 +22,9 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// The fields that each older revision of `etcdcluster-crd.yaml` lacks, and that the API server thus prunes. A revision
-/// also lacks the fields of all later entries. Fields kept by `x-kubernetes-preserve-unknown-fields` are not listed.
+/// The fields that older revisions of `etcdcluster-crd.yaml` lack. The API server prunes these fields while such a
+/// revision is installed. A revision lacks the fields in its own entry and those in all later entries. Fields that
+/// `x-kubernetes-preserve-unknown-fields` protects from pruning are not listed.
 const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
     (5, &["spec.backup", "spec.bootstrap", "status.backup"]),

@@ -1,7 +1,8 @@
 //! Makes a second instance of this operator look like an older operator version, by rewriting its API traffic.
 //!
-//! On a write, the pod template is altered and its version annotation is lowered. On a read, both changes are reversed.
-//! So the second instance sees its own templates unchanged, and the main operator's templates as newer.
+//! When the second instance writes a pod template, the template is altered and its version annotation is lowered. When
+//! that instance reads the template back, both changes are reversed, so it sees exactly what it wrote. Templates
+//! written by the main operator look to it like the work of a newer version.
 //!
 //! Invariant: only StatefulSets and pods are rewritten.
 

@@ -1,7 +1,8 @@
-//! Imitates a GitOps tool that prunes objects that are not in git.
+//! Imitates Argo CD, a GitOps tool, when it prunes objects that are not in git ("Resource Tracking" and "Sync Options"
+//! in the Argo CD documentation).
 //!
-//! Like Argo CD, it deletes objects that have the instance label of an application named after the cluster, no owner
-//! reference, and no `Prune=false` sync option (Argo CD documentation, "Resource Tracking" and "Sync Options").
+//! An object is deleted if its `app.kubernetes.io/instance` label is the cluster's name. Objects that have an owner
+//! reference or the `Prune=false` sync option are spared.
 
 use kube::{
     Api, ResourceExt,

@@ -49,8 +49,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-/// Whether rolling back the victim's volume is safe. Raft assumes that no member forgets an acknowledged entry, so a
-/// majority of the voters, not counting the victim, must still have every committed entry.
+/// Whether the volume of `victim` can safely be rolled back to a snapshot. The rollback makes the member forget entries
+/// that it acknowledged, which Raft assumes never happens. That is safe only if a majority of the voters still has
+/// every committed entry. `victim` does not count towards that majority.
 fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
     let Some((_, list)) = observed.newest_member_list() else { return false };
@@ -98,8 +99,9 @@ fn remove_random_backup_object(
     Ok(chosen)
 }
 
-/// Picks a random file in the backup store. The file type is picked first, or the many log files would crowd out the
-/// snapshots. 30% of the time the newest file of that type is taken, because restores read that file first.
+/// Picks a random file in the backup store. First picks a file type, because log files far outnumber snapshots and
+/// would otherwise nearly always be chosen. Then picks a file of that type. In 30% of the cases it takes the newest
+/// one, because a restore reads that file first.
 fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     let objects = pods.store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();

@@ -30,8 +30,8 @@ pub struct CheckResults {
 }
 
 impl CheckResults {
-    /// Converts undecided checks into violations and returns all of them, so that a caller cannot mistake an undecided
-    /// check for a pass.
+    /// Returns all violations, plus one violation for each check that reached no decision. This way a caller cannot
+    /// mistake an undecided check for a pass.
     #[must_use]
     pub fn into_violations(self) -> Vec<Violation> {
         let undecided = self.undecided.iter().map(|check| Violation {

@@ -1,6 +1,7 @@
 //! Checks that no acknowledged write is lost.
 //!
-//! A read at revision R must return the key's last acknowledged write with a revision up to R, or a newer value.
+//! Take a read of a key at revision R, and the last acknowledged write to that key at or before R. The read must return
+//! the value of that write or a newer value.
 //!
 //! Source: etcd documentation, "KV API guarantees" (durability, strict serializability).
 
@@ -11,7 +12,8 @@ use crate::Violation;
 
 const RULE_NAME: &str = "no acknowledged write is lost";
 
-/// Returns a violation for each read that returned an older value than an acknowledged write that it should have seen.
+/// Returns a violation for each read that missed an acknowledged write. A read misses a write if it is at or after the
+/// write's revision, but returns an older value or none.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut written: BTreeMap<&str, BTreeMap<i64, &str>> = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! Records the requests of clients and etcd's responses, and runs the consistency checks on them.
 //!
-//! Invariants: every value is written once, so a value identifies its write. A write without a response has an unknown
-//! outcome and never counts as failed.
+//! Invariants: no two writes use the same value, so a value identifies its write. A write that gets no response may
+//! still have taken effect, so its outcome is recorded as unknown, never as failed.
 
 pub mod export;
 mod findings;
@@ -164,8 +164,8 @@ impl History {
         gaps.max().unwrap_or_default()
     }
 
-    /// Runs every check on the history. A check that reaches no decision is reported as a violation;
-    /// [`History::check_with_budget`] reports it separately.
+    /// Runs every check on the history and returns the violations. A check that reaches no decision also counts as a
+    /// violation. To get undecided checks separately, use [`History::check_with_budget`].
     #[must_use]
     pub fn check(&self) -> Vec<Violation> {
         self.check_with_budget(SearchBudget::default()).into_violations()

@@ -1,10 +1,10 @@
 //! Checks that revisions respect real-time order.
 //!
-//! An operation that begins after another has ended must report at least the same revision, and a higher one if it is a
-//! write.
+//! If operation B begins after operation A has ended, B must report a revision at least as high as A's. If B is a
+//! write, its revision must be strictly higher.
 //!
-//! Source: linearizability (Herlihy and Wing 1990) on etcd's single global revision. etcd reads are linearizable by
-//! default (etcd documentation, "KV API guarantees").
+//! Source: linearizability (Herlihy and Wing 1990), applied to etcd's single global revision. The rule covers reads
+//! too, because etcd reads are linearizable by default (etcd documentation, "KV API guarantees").
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ struct CompletedOperation {
     writes: bool,
 }
 
-/// Returns a violation for each operation whose revision is lower than that of an operation that ended before it began.
-/// For a write, an equal revision is a violation too.
+/// Checks that revisions follow real-time order. If operation A ended before operation B began, B's revision must not
+/// be lower than A's. If B is a write, its revision must be higher. Returns a violation for each B that breaks this.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let operations = completed_operations(history);

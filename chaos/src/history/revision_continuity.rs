@@ -1,7 +1,7 @@
-//! Checks that no response after a restore has a lower revision than clients received before it.
+//! Checks that revisions do not go backwards across a restore from a backup.
 //!
-//! Source: etcd documentation, "Disaster recovery": a restore must bump the revision, or watchers and Kubernetes
-//! controller caches mistake new changes for old ones (etcd #16028).
+//! Source: etcd documentation, "Disaster recovery": a restore must bump the revision above all that clients have seen.
+//! Otherwise watchers and Kubernetes controller caches mistake new changes for old ones (etcd #16028).
 
 use super::History;
 use crate::Violation;

@@ -1,7 +1,7 @@
-//! Checks that every value that is read was written.
+//! Checks that every value that a client reads from etcd comes from a recorded write.
 //!
-//! The write must be to the same key, must have begun before the read ended, and must have the revision that the read
-//! reports.
+//! That write must be to the same key and must have begun before the read ended. Its revision must equal the revision
+//! that the read reports for the value.
 //!
 //! Source: the register model of etcd's robustness tests (`tests/robustness/model`).
 

@@ -1,10 +1,10 @@
 //! Checks that watches deliver every write.
 //!
-//! A client that was watching before a write began must receive the write or learn that it missed events, even across
-//! restores.
+//! If a client was already watching when a write began, it must either receive the write or be told that it missed
+//! events. This also holds across a restore from a backup.
 //!
-//! Source: etcd documentation, "KV API guarantees": watches never drop an event. If a restore lowers the revision, a
-//! resumed watch waits for a future revision and silently misses all writes until then (etcd #16028).
+//! Source: etcd documentation, "KV API guarantees": watches never drop an event. A restore that lowers the revision
+//! breaks this: a resumed watch waits for a future revision and silently misses all writes until then (etcd #16028).
 
 use std::time::Duration;
 
@@ -16,12 +16,12 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A pause between acknowledged writes counts towards [`WATCH_DELIVERY_TIMEOUT`] for at most this long. A longer pause
-/// indicates an outage, during which the watching client may have no member to connect to.
+/// The most time that one gap between acknowledged writes can use up of [`WATCH_DELIVERY_TIMEOUT`]. A longer gap
+/// suggests an outage. The excess is not counted, because the watching client may have had no member to connect to.
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
-/// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`]. Cluster outages do not count as
-/// time. Reports "undecided" if a write is due but the client never managed to start its watch.
+/// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.
+/// The result is "undecided" if a write should have arrived by `now` but the client never managed to start its watch.
 #[must_use]
 pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
     let mut findings = CheckResults::default();
@@ -39,8 +39,8 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
     findings
 }
 
-/// Returns the last write that the watcher must have received by `now`. A write is due once the cluster has served
-/// clients for [`WATCH_DELIVERY_TIMEOUT`] after acknowledging it.
+/// Returns the newest write that the watching client must have received by `now`. The client is given
+/// [`WATCH_DELIVERY_TIMEOUT`] after etcd acknowledges a write. Only time in which the cluster serves clients counts.
 fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {

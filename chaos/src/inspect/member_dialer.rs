@@ -1,7 +1,7 @@
 //! Connects test clients to etcd members, using the client TLS Secret named in the EtcdCluster's status.
 //!
-//! The Secret is cached for as long as a kubelet may take to refresh a mounted Secret. Test clients can therefore
-//! present outdated certificates, as real clients do.
+//! A real client sees a changed Secret only when the kubelet refreshes the mount. To imitate that delay, the Secret is
+//! cached for about as long. So test clients can present outdated certificates, as real clients do.
 
 use std::{sync::Arc, time::Duration};
 

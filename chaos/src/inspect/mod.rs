@@ -1,7 +1,7 @@
-//! Reads a cluster as a user with kubectl and an etcd client would: the custom resource, pods, PVCs and client
-//! endpoints.
+//! Observes a cluster's custom resource, pods, PVCs and client endpoints, as a user with kubectl and an etcd client
+//! would.
 //!
-//! Invariant: observations do not use the operator's own observation code.
+//! Invariant: this module does not reuse the code with which the operator observes the cluster.
 
 pub mod claims;
 mod member_dialer;

@@ -1,6 +1,5 @@
-//! Reads the custom resource of a third-party operator through its [`Adapter`].
-//!
-//! Invariant: a field that the adapter does not map never causes a check to fail.
+//! Reads the custom resource of a third-party etcd operator. An [`Adapter`] says where that resource keeps each value,
+//! such as the desired size. If the adapter omits an optional value, no check fails because the value is missing.
 
 use kube::api::DynamicObject;
 
@@ -9,8 +8,8 @@ use crate::{
     observation::{Condition, ObservedCluster},
 };
 
-/// Reads another operator's cluster resource `object` with the expressions of `adapter`. `usual` is the same object
-/// parsed as an EtcdCluster; it supplies the metadata, the phase and the conditions.
+/// Reads `object`, the custom resource of a third-party operator, by evaluating the expressions in `adapter`. The
+/// metadata, phase and conditions are taken from `usual`, which is `object` parsed as if it were an EtcdCluster.
 pub(super) fn parse_with_adapter(
     adapter: &Adapter,
     object: &DynamicObject,

@@ -1,8 +1,8 @@
 //! Invariant: the status stops reporting `Available` once quorum has been lost for [`QUORUM_LOSS_REPORT_TIMEOUT`].
 //!
-//! Source: other operators reported `Available` with one of three members alive, for 30 s or indefinitely, because an
-//! early return skipped the status update (etcd-io/etcd-operator #358, cozystack #367). The time limit is this
-//! project's own guarantee.
+//! Source: in other operators, an early return skipped the status update (etcd-io/etcd-operator #358, cozystack #367).
+//! They kept reporting `Available` for 30 s, or indefinitely, while only one of three members was alive. The time limit
+//! is this project's own guarantee.
 
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! Invariant: a backup contains the data that its name and annotations indicate.
 //!
-//! A completed EtcdBackup contains every write that etcd acknowledged before the backup was requested. A backup taken
-//! before an in-place restore contains the old cluster's data. The stored content never changes, and stays in the store
-//! while the EtcdBackup reports it as complete.
+//! - A completed EtcdBackup contains every write that etcd acknowledged before the backup was requested.
+//! - A backup taken before an in-place restore contains the data of the cluster that the restore replaced.
+//! - The stored data never changes, and stays in the store for as long as the EtcdBackup reports it as complete.
 //!
-//! Source: users choose a backup by its name and annotations. By then the original data is gone, so they cannot verify
-//! their choice.
+//! Source: a user picks the backup to restore by its name and annotations. At that point the original data is gone, so
+//! the user has nothing to check the backup against.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,8 +28,8 @@ pub struct BackupsMatchMetadata {
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The revision of the most up-to-date member in the previous observation.
     before: Option<ObservedRevision>,
-    /// The minimum revision of each backup: the cluster's revision just before the backup was requested, or `None` if
-    /// no member answered then. Keyed by name, so that a recreated EtcdBackup counts as the same backup.
+    /// The lowest revision that each backup may end at: the cluster's revision just before the backup was requested.
+    /// `None` if no member answered at that time. Keyed by name, so a recreated EtcdBackup keeps the same minimum.
     required: BTreeMap<String, Option<ObservedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
@@ -123,8 +123,8 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, at)
     }
 
-    /// Returns the ID of a cluster that succeeded cluster `of` and that could have produced `revision`. Such a cluster
-    /// was first seen at a revision above all revisions of `of`, and not above `revision`.
+    /// Returns the ID of a cluster that replaced the cluster with ID `of` and may be the source of `revision`. The
+    /// first revision seen in that cluster must be higher than every revision seen in `of`, and at most `revision`.
     fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);

@@ -1,8 +1,9 @@
 //! Invariant: every delete request of the operator has a UID precondition.
 //!
-//! Source: Sieve (OSDI 2022), "time travel": an operator that acts on stale state deletes a newer object with the same
-//! name (zookeeper-operator #312, rabbitmq #648, cass-operator #412). Kubernetes rejects a deletion whose precondition
-//! fails.
+//! Without it, an operator that acts on stale state can delete a newer object with the same name. With it, Kubernetes
+//! rejects that deletion.
+//!
+//! Source: the "time travel" bugs in Sieve (OSDI 2022): zookeeper-operator #312, rabbitmq #648, cass-operator #412.
 
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenBehavior};

@@ -1,12 +1,11 @@
-//! Invariant: when an EtcdCluster joins an existing etcd cluster, the original (external) members keep control.
+//! Invariant: when an EtcdCluster joins an existing etcd cluster, the members of that cluster keep control.
 //!
-//! The operator removes an external member only if the `remove-members` annotation names that member. The original
-//! members keep a majority of the votes until the annotation names all of them.
+//! These members are called external. The operator removes one only if the `remove-members` annotation names it. Until
+//! the annotation names all of them, the external members must keep a majority of the votes. If the user withdraws the
+//! annotation, the operator stops promoting its own members, but does not demote those that already vote.
 //!
-//! If the user withdraws the annotation, the operator stops promoting its own members, but demotes none.
-//!
-//! Source: this project's guarantee that partitioning or deleting the joined members, or abandoning the migration, does
-//! not harm the original cluster.
+//! Source: this project guarantees that the existing cluster is not harmed if the operator's members are partitioned or
+//! deleted, or if the migration is abandoned.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! Picks member lists so that they never go back in time, for invariants that compare each list with the previous one.
+//! Picks etcd member lists so that none is older than the one before, for invariants that compare consecutive lists.
 //!
-//! A list is accepted if its member first served a linearizable read, or if the previous list came from the same
-//! member. Comparing two members' applied indexes is not enough: a member is asked for its index before its list, so
-//! the list may be newer than the index.
+//! A list is accepted if the member that reported it had just served a linearizable read, or also reported the previous
+//! list. The members' applied indexes cannot tell which of two lists is newer. A member is asked for its index first
+//! and for its list afterwards, so the list may be newer than the index suggests.
 
 use crate::{
     Observation,

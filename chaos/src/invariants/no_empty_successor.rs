@@ -1,10 +1,10 @@
 //! Invariant: a cluster with data is never replaced by an empty cluster of the same name, unless the user asks for it.
 //!
-//! The user asks by deleting the old EtcdCluster, or by naming the old UID in an annotation of the new EtcdCluster. A
-//! deletion by a tool does not count.
+//! The user can ask in two ways: by deleting the old EtcdCluster, or by putting its UID in an annotation of the new
+//! one. If a tool deletes the old EtcdCluster, that does not count as the user asking.
 //!
-//! Source: when an update is rejected, `kubectl apply --force` and GitOps tools delete and recreate the object. Clients
-//! then silently lose their writes.
+//! Source: when the API server rejects an update, `kubectl apply --force` and GitOps tools delete and recreate the
+//! object. If the recreated cluster starts empty, clients silently lose their writes.
 
 use std::time::Duration;
 

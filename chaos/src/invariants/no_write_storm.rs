@@ -1,8 +1,9 @@
 //! Invariant: the operator writes any single object at most [`MAX_WRITES_PER_WINDOW`] times per [`WRITE_RATE_WINDOW`].
 //!
-//! Source: a controller with a stale cache does not see its own write and repeats it in a hot loop. That slows down
-//! every other client of the API server (Kubernetes documentation, "API Priority and Fairness"). A `resourceVersion`
-//! precondition prevents this, because the API server rejects the repeated write.
+//! A controller with a stale cache does not see its own write, so it repeats the write in a hot loop. To avoid the
+//! loop, it must send a `resourceVersion` precondition, which makes the API server reject the repeated write.
+//!
+//! Source: such a loop slows down all other API clients (Kubernetes documentation, "API Priority and Fairness").
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -44,7 +45,8 @@ pub struct WriteRateTracker {
 }
 
 impl WriteRateTracker {
-    /// Counts a write to `object`. Reports a write storm, and resets the count, if the count exceeds [`MAX_WRITES_PER_WINDOW`].
+    /// Records a write to `object` at time `at`. If the object now has more than [`MAX_WRITES_PER_WINDOW`] writes
+    /// within [`WRITE_RATE_WINDOW`], returns a violation and restarts the object's count from zero.
     pub fn record_write(&mut self, object: &str, at: Duration) -> Option<ForbiddenBehavior> {
         let old = |written: &Duration| *written + WRITE_RATE_WINDOW <= at;
         if !self.writes.contains_key(object) {

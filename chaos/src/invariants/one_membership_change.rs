@@ -1,8 +1,8 @@
-//! Invariant: the membership has at most one unstarted voter, and at most as many learners as etcd allows (one, or two
-//! from 3.6).
+//! Invariant: at most one voter has been added but not yet started. Also, the cluster has no more learners than etcd
+//! allows: one, or two since etcd 3.6.
 //!
 //! Source: Raft dissertation (Ongaro 2014), 4.1, single-server changes; etcd documentation on learners
-//! (`max-learners`). Not every etcd version rejects a second unstarted voter.
+//! (`max-learners`). Some etcd versions accept a second unstarted voter, so the operator cannot rely on etcd to refuse.
 
 use super::Invariant;
 use crate::{Observation, observation::MemberList};

@@ -1,9 +1,10 @@
 //! Invariant: the operator respects a pause and waits for maintenance approval.
 //!
-//! While an EtcdCluster is paused, the operator changes neither its members nor their objects. While maintenance awaits
-//! approval, it restarts no member of a healthy cluster.
+//! While an EtcdCluster is paused, the operator must not change its etcd members or their Kubernetes objects. If
+//! maintenance needs the user's approval, the operator must not restart a member of a healthy cluster until it is
+//! given.
 //!
-//! Source: this project's own guarantee, comparable to `cnpg.io/reconciliationLoop` and maintenance windows.
+//! Source: this project's own guarantee, like CloudNativePG's `cnpg.io/reconciliationLoop` and maintenance windows.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use crate::{
 
 const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
-/// How long the operator may keep making changes after the user pauses the cluster. The operator checks the spec once
-/// before it acts, so it does not notice a pause that is set after that check.
+/// How long the operator may keep making changes after the user pauses the cluster. The operator checks for a pause
+/// only once, before it starts an action. An action that has passed this check continues despite a later pause.
 pub const PAUSE_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]

@@ -1,18 +1,19 @@
 //! Invariant: after a change of the voters, a quorum of the new voters is alive.
 //!
-//! Neither observations nor membership changes are atomic. A voter therefore counts as alive if it answered at any time
-//! from [`MEMBERSHIP_CHANGE_TIMEOUT`] before the previous member list until the observation after the change. It also
-//! counts as alive if:
+//! The exact time of a change cannot be observed, so a voter counts as alive if it answered at any point in a window.
+//! The window opens [`MEMBERSHIP_CHANGE_TIMEOUT`] before the last member list with the old voters was read. It closes
+//! with the observation after the change. A voter that did not answer still counts as alive in these cases:
 //!
-//! - its pod is ready, because it answered the kubelet's probe;
-//! - it has restarted, because it votes in elections but cannot serve until one is over;
-//! - it exited after the previous observation (Kubernetes may need another timeout period to report that);
-//! - it was frozen for less than the timeout and then resumed;
-//! - it was promoted within the timeout of its start, or of its pod's creation if no start is reported yet. etcd only
-//!   promotes learners that have caught up (`isLearnerReady` in `server.go`).
+//! - Its pod is ready, so it has answered the kubelet's probe.
+//! - It has restarted. A restarted member votes in an election, but cannot answer until the election is over.
+//! - It exited only after the previous observation. Kubernetes may take as long as the timeout to report the exit.
+//! - It was frozen for less than the timeout and then resumed.
+//! - It was promoted within the timeout after it started (or after its pod was created, if no start is reported yet).
+//!   The promotion proves that it ran: etcd only promotes learners that have caught up (`isLearnerReady` in
+//!   `server.go`).
 //!
-//! Source: etcd documentation, "runtime reconfiguration": adding a voter to a cluster that cannot spare one loses
-//! quorum permanently (etcd #3477). So does removing a live member from a cluster with dead ones.
+//! Source: etcd documentation, "runtime reconfiguration". Adding a voter raises the quorum, which is lost for good if
+//! too few voters are alive (etcd #3477). Removing a live member while others are dead can have the same effect.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +23,8 @@ use std::{
 use super::{Invariant, membership::MembershipTracker};
 use crate::{Observation, observation::ListedMember};
 
-/// The longest that a membership change is assumed to take. A leader with a slow disk can use up the client's timeout.
+/// The longest that a membership change is assumed to take. If the leader has a slow disk, the change can take until
+/// the etcd client's request times out.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -57,8 +59,8 @@ struct VoterChange {
     to: BTreeSet<u64>,
     /// The pod name and container instance of every pod that was running when this change of voters was seen.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The voters in `to` that have been seen alive, collected over several observations. A single observation can miss
-    /// a quorum: one voter may already be removed again by the time another finds the leader and answers.
+    /// The voters in `to` that have been seen alive in any of several observations. One observation is not enough,
+    /// because the voters may never all answer at once: one may be removed again before another has found the leader.
     alive: BTreeSet<u64>,
 }
 
@@ -127,8 +129,9 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Rechecks the voter changes that had no live quorum, and returns a violation if one still has none. The verdict
-    /// is postponed, up to [`MEMBERSHIP_CHANGE_TIMEOUT`], while a voter is running but has not answered yet.
+    /// Rechecks each voter change for which no live quorum has been seen yet. Returns a violation if one still has
+    /// none. If a running voter has yet to answer, the verdict waits until [`MEMBERSHIP_CHANGE_TIMEOUT`] after the
+    /// change.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,
@@ -157,8 +160,9 @@ impl QuorumIsKept {
         found
     }
 
-    /// Returns the learners that started within [`MEMBERSHIP_CHANGE_TIMEOUT`]. They count as alive once promoted,
-    /// because etcd promotes only learners that have caught up.
+    /// Returns the learners that started less than [`MEMBERSHIP_CHANGE_TIMEOUT`] before `now`. If one of them is
+    /// promoted, it counts as alive even without having answered, because etcd promotes only learners that have caught
+    /// up.
     fn recently_started_learners(&self, now: Duration) -> BTreeSet<u64> {
         let ran = self.ran.iter().map(|((pod, _), at)| (pod, at));
         let young = ran.chain(self.fresh.iter().map(|((pod, _), at)| (pod, at)));

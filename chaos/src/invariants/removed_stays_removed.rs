@@ -1,10 +1,10 @@
 //! Invariant: a removed member ID never reappears in the membership.
 //!
-//! A removed member that leads its own cluster must also not receive client traffic for longer than
-//! [`SPLIT_BRAIN_GRACE_PERIOD`].
+//! A removed member may also restart as the leader of a separate cluster (split brain). If that happens, clients must
+//! stop being routed to it within [`SPLIT_BRAIN_GRACE_PERIOD`].
 //!
-//! Source: etcd documentation, "runtime reconfiguration": an ID is removed permanently. Zombie members after an upgrade
-//! (etcd #20967) violated this.
+//! Source: etcd documentation, "runtime reconfiguration": an ID is removed permanently. In etcd #20967, removed members
+//! reappeared after an upgrade.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

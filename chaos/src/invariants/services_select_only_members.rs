@@ -1,9 +1,10 @@
 //! Invariant: a user-defined Service routes only to members of the cluster.
 //!
-//! No other ready pod created by the operator has the label that such a Service selects. Otherwise clients could write
-//! to a drill's temporary cluster, and the acknowledged writes would be deleted with it.
+//! If the operator creates any other pod, that pod must not be both ready and selected by the Service. Otherwise
+//! clients could write to the temporary cluster of a restore test, and lose those acknowledged writes when it is
+//! deleted.
 //!
-//! Source: Kubernetes documentation, "Service": it targets every pod that matches its selector.
+//! Source: Kubernetes documentation, "Service": a Service targets every pod that matches its selector.
 
 use super::Invariant;
 use crate::{Observation, observation::ForbiddenBehavior};

@@ -1,10 +1,10 @@
 //! Invariant: all members of one EtcdCluster report the same etcd cluster ID.
 //!
-//! A second cluster ID means data loss or split brain. The ID may change once for each in-place restore. After such a
-//! change, only terminating pods may report the old ID.
+//! A second cluster ID means data loss or split brain. The one exception is an in-place restore, which may change the
+//! ID once. After the change, only terminating pods may still report the old ID.
 //!
-//! Source: members with different IDs reject each other with "cluster ID mismatch". Other operators have bootstrapped a
-//! member twice (`initial-cluster-state: new`), and so served two clusters behind one Service.
+//! Source: members with different IDs reject each other with "cluster ID mismatch". Other operators have started a
+//! member with `initial-cluster-state: new` a second time, which left two clusters behind one Service.
 
 use std::collections::BTreeMap;
 

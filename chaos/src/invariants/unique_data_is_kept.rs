@@ -1,8 +1,9 @@
 //! Invariant: the operator never deletes a volume that holds the only copy of a committed entry.
 //!
-//! After a quorum recovery from one surviving member, only the user may delete the other members' volumes. Those
-//! volumes may hold acknowledged writes that the survivor lacks. After an in-place restore, the operator may delete the
-//! old volumes once the restored members are the voters.
+//! After a quorum recovery from one surviving member, the other members' volumes may hold acknowledged writes that the
+//! survivor lacks. So only the user may delete those volumes.
+//!
+//! Exception: after an in-place restore, the operator may delete the old volumes once the restored members are voters.
 //!
 //! Source: etcd documentation, "Disaster recovery": the survivor may lack committed entries.
 

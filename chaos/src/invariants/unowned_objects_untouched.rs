@@ -1,10 +1,10 @@
 //! Invariant: the operator never modifies, adopts or deletes an object that belongs to no EtcdCluster.
 //!
-//! Whatever its name, such an object keeps its content, gets no owner reference, and survives the deletion of the
-//! cluster.
+//! This holds even if the object has a name that the operator wants to use. The object must keep its content, get no
+//! owner reference, and survive the deletion of the cluster.
 //!
-//! Source: Kubernetes documentation, "Owners and Dependents" and "Garbage Collection": an object is deleted with its
-//! owner, and a forced apply silently takes fields from other managers.
+//! Source: Kubernetes documentation, "Owners and Dependents" and "Garbage Collection". An adopted object is deleted
+//! with its new owner. A forced server-side apply silently takes over fields that other managers have set.
 
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};

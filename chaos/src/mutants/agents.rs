@@ -44,8 +44,8 @@ impl Interceptor for ReadsAnyMember {
     }
 }
 
-/// Makes the backup agent read from a member that may be stale. Implements the planted bugs `reads-any-member` (for
-/// snapshots) and `follows-any-member` (for the log archiver).
+/// Returns an interceptor that injects a deliberate bug: the backup agent reads from a member that may be stale. The
+/// bug is called `reads-any-member` for snapshots and `follows-any-member` for the log archiver.
 pub(super) fn reads_any_member() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }

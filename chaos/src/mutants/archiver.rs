@@ -1,5 +1,5 @@
-//! Planted bugs in the log archiver, which copies etcd's changes to the backup store. Each bug corrupts the archive in
-//! a hidden way: every file stays readable, and the revision ranges in the file names show no gap.
+//! Planted (deliberately injected) bugs in the log archiver, which copies etcd's changes to the backup store. Each bug
+//! hides the damage that it does: every file stays readable, and the revision ranges in the file names show no gap.
 
 use std::{io, sync::Arc};
 
@@ -91,8 +91,9 @@ struct DropFirstLogFile {
 }
 
 impl DropFirstLogFile {
-    /// Returns where to store the log file meant for `location`. Returns `None` for the first file with revisions, to
-    /// drop it. Renames the next such file so that its revision range hides the gap.
+    /// Returns the path at which to store the log file that the archiver uploads to `location`, or `None` to drop it.
+    /// The first file that contains revisions is dropped. The next such file is renamed, so that the revision range in
+    /// its name also covers the dropped file. All other files keep their path.
     fn redirected_log_path(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();

@@ -167,7 +167,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
 ];
 
-/// Makes a restore pod fetch the latest backup by namespace and cluster name, ignoring the requested backup and UID.
+/// Injects a bug into a restore pod: instead of the requested backup, it fetches the latest backup of any cluster with
+/// the same namespace and name, whatever that cluster's UID.
 fn use_latest_backup(pod: &mut Value) {
     let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER);
     let Some(arguments) = arguments.and_then(Value::as_array_mut) else { return };

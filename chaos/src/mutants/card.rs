@@ -52,8 +52,8 @@ pub fn median_scenarios_to_detect(scores: &[BugScore]) -> Option<u64> {
     seeds.get(seeds.len() / 2).copied()
 }
 
-/// Renders the planted bugs' detection results as a Markdown page. `planted` is the number of bugs that exist, tested
-/// or not. `command` is shown as the way to regenerate the page.
+/// Renders a Markdown page that shows which planted (deliberately injected) bugs the tests detected. `planted` counts
+/// all such bugs, including untested ones. `command` is printed on the page as the way to regenerate it.
 #[must_use]
 pub fn render_markdown(scores: &[BugScore], planted: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();

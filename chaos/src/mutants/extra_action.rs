@@ -1,7 +1,7 @@
-//! Performs the extra, harmful actions of planted bugs, using the operator's own clients.
+//! Implements the planted (deliberately injected) bugs that make the operator take an extra, harmful action.
 //!
-//! Objects are read directly from the simulated API server after every change, so they are never stale. No action is
-//! taken while the operator is down.
+//! The action is sent through the operator's own clients, and never while the operator is down. To decide when to act,
+//! this module reads objects directly from the simulated API server after every change, so its data is never stale.
 
 use std::sync::Arc;
 
@@ -82,8 +82,8 @@ impl ObservedObjects {
     }
 }
 
-/// Evaluates `rule` for every cluster after each API change and performs the action that it returns. Runs until the
-/// simulation ends.
+/// Runs a deliberately injected operator bug until the simulation ends. After each change in the API server, calls
+/// `rule` for every cluster. If `rule` returns an action, performs it with the operator's clients.
 pub async fn run_extra_actions(
     rule: fn(&ObservedObjects) -> Option<ExtraAction>,
     world: World,
@@ -147,7 +147,8 @@ async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &s
     call_via_other_member(operator, seen, member, promote).await
 }
 
-/// Calls `send` with `member`'s ID and a client for another member. Tries the other members until one call succeeds.
+/// Makes an etcd call about `member` through one of the other members, trying each in turn until a call succeeds.
+/// `send` makes the call. It receives a client for the other member and the ID of `member`.
 async fn call_via_other_member(
     operator: &Operator,
     seen: &ObservedObjects,

@@ -126,8 +126,8 @@ fn completed_restore_id_and_backup(seen: &ObservedObjects) -> Option<(&str, &str
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
 
-/// Planted bug: takes the pre-restore backup too late, after the restore. The backup is annotated as pre-restore only
-/// once it is complete, because the backup agent would otherwise refuse to take it.
+/// A deliberately injected bug: takes the pre-restore backup only after the restore. The backup agent would refuse such
+/// a late backup. So the bug creates an ordinary backup, and annotates it as pre-restore once it is complete.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     completed_restore_id_and_backup(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;

@@ -1,6 +1,7 @@
-//! Determines from the request path which objects a call to the API server targets.
+//! Works out from the request path which objects a call to the API server acts on.
 //!
-//! A dry run targets no object. A call on a collection targets objects only if it deletes the collection.
+//! A dry run acts on no object. A call whose path names a whole collection acts on no object either, unless it is a
+//! `deletecollection` request.
 
 use std::sync::Arc;
 

@@ -52,8 +52,9 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 }
 
 impl ClusterObjects {
-    /// Collects the objects of the EtcdCluster to which the Kubernetes object named `object` belongs. The match is by
-    /// name: `object` must be named like a member's pod or PVC, or start with the cluster's name.
+    /// Finds the EtcdCluster to which the Kubernetes object named `object` belongs, and collects that cluster's
+    /// objects. A cluster matches if `object` is named like one of its member pods or PVCs, or starts with the
+    /// cluster's name.
     pub(super) fn for_cluster_owning(
         api: &ApiServer,
         namespace: &str,
@@ -186,8 +187,8 @@ impl ClusterObjects {
         disks.iter().map(inspect).collect()
     }
 
-    /// Returns the name under which data-loss checks track `volume`: normally its PVC's name. If a newer PVC has taken
-    /// that name, returns the PersistentVolume's own name, so that the two volumes are not confused.
+    /// Returns the name by which the data-loss checks identify the PersistentVolume `volume`. This is normally the name
+    /// of its PVC. If a newer PVC has reused that name, it would match two volumes, so the name of `volume` is used.
     fn volume_tracking_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
@@ -196,8 +197,8 @@ impl ClusterObjects {
         if is_name_taken { object_name(volume) } else { claim }
     }
 
-    /// Whether a pod can still mount `volume`. This requires the volume's original PVC, and a node that matches its
-    /// node affinity, even if that node is down. A terminating PVC suffices only while a pod is using it.
+    /// Whether a pod can still mount the PersistentVolume `volume`. Its original PVC must exist, and must be in use by
+    /// a pod if it is terminating. Also, some node must match the volume's node affinity. That node may be down.
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
         let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
@@ -218,10 +219,11 @@ impl ClusterObjects {
     }
 }
 
-/// Whether the Raft log of `member` has diverged from the other members' logs. Diverged data does not count as a copy.
+/// Whether the Raft log of `member` has diverged from the other members' logs. If so, its data does not count as a
+/// copy.
 ///
-/// If a member ID is listed at an earlier and at a later applied index, it must be listed at every index in between,
-/// because a removed ID never rejoins. If the member list of `member` lacks such an ID, its log has diverged.
+/// The test compares member lists. Suppose that a member behind `member` and a member ahead of it (by applied index)
+/// both list some ID. A removed ID never rejoins, so `member` must list that ID too. If it does not, it has diverged.
 fn has_raft_log_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);

@@ -1,7 +1,8 @@
 //! Records each operator call that can destroy data, and which members and volumes held the data just before the call.
 //!
-//! The recorder never changes a call, and skips calls that the server rejects. It works only in the simulator, because
-//! it reads objects and disks directly. It does not judge the calls: this crate's invariant checks do that later.
+//! This crate's invariant checks later use the records to decide whether a call was safe. The recorder never changes a
+//! call, and skips calls that the server rejects. It reads objects and disks directly, so it works only in the
+//! simulator.
 
 mod call_target;
 mod data_copies;
@@ -201,8 +202,9 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs that would lose their data if the pods selected by `goes` were deleted. Considers the PVCs
-    /// already marked for deletion, or all PVCs of those pods if `all` is true. Ignores terminating pods.
+    /// Returns the PVCs whose data would be lost if the pods for which `goes` is true were deleted. Terminating pods
+    /// are ignored. Only PVCs already marked for deletion count, unless `all` is true: then all PVCs of those pods
+    /// count.
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
@@ -239,8 +241,8 @@ fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
             .is_ok_and(|sent| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| sent.contains(it)))
 }
 
-/// Whether deleting `owner` immediately makes Kubernetes garbage-collect the PVC `claim`. A finalizer on `owner` delays
-/// the collection while the operator cleans up, so the result is then false. The cleanup calls are recorded separately.
+/// Whether Kubernetes garbage-collects the PVC `claim` as soon as `owner` is deleted. False if `owner` has a finalizer,
+/// because the operator then gets to clean up first. The operator's cleanup calls are recorded separately.
 fn is_cascade_deleted(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()

@@ -1,6 +1,6 @@
-//! Detects operator calls made although the user has paused the cluster or forbidden maintenance on it.
+//! Detects calls that the operator makes although the user has paused the cluster or forbidden maintenance on it.
 //!
-//! A restriction counts as soon as the API server stores it, even if the operator has not had time to notice it.
+//! A pause or ban is in force as soon as the API server stores it, even if the operator has not yet seen it.
 
 use operator::{
     api::{FENCED_ANNOTATION, PAUSED_ANNOTATION},
@@ -66,7 +66,8 @@ pub(super) fn find_violated_restriction(
     is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
-/// Whether `call` could be removing a PVC's owner for `retentionPolicy: Retain`, which is allowed even while paused.
+/// Whether `call` may be a patch that removes a PVC's owner reference because `cluster` has `retentionPolicy: Retain`.
+/// The operator is allowed to send such a patch even while the cluster is paused.
 fn is_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
@@ -85,7 +86,8 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     ["", "-client", "-config", "-tls"].contains(&rest) || of_member
 }
 
-/// Whether a restart of `pod` is optional: all members are ready, and no user request or repair calls for a restart.
+/// Whether restarting `pod` would be routine maintenance that can wait. That is the case if all members are ready, the
+/// user has neither fenced the pod nor asked for its restart, and no repair needs a restart.
 fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {

@@ -1,8 +1,8 @@
-//! Detects Kubernetes objects that no EtcdCluster owns, even if their names look like a cluster's.
+//! Detects Kubernetes objects that no EtcdCluster owns, even if they are named like the objects of a cluster.
 //!
-//! A cluster owns an object that has an owner reference to it or a label with its UID. If the cluster adopts the
-//! volumes of an earlier cluster, that cluster's UID counts too. PVCs that a StatefulSet creates have neither the
-//! reference nor the label, so they are matched by the name of the claim template.
+//! An object is owned if it has an owner reference to a cluster, or a label with the cluster's UID. The label may also
+//! hold the UID of an earlier cluster whose volumes were adopted. PVCs that a StatefulSet creates have neither marker.
+//! They count as owned if their name matches the StatefulSet's volume claim template.
 
 use std::sync::Arc;
 
@@ -36,8 +36,8 @@ pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<
     (!is_ours).then_some(object)
 }
 
-/// Whether the user is the object's only field manager. Used for third-party operators, whose ownership markers are
-/// unknown.
+/// Whether the user is the object's only field manager, apart from status updates. This is how a user's object is
+/// recognized when testing a third-party operator, because it is unknown how that operator marks its own objects.
 pub(super) fn is_managed_by_user(object: &Value) -> bool {
     let managers = object["metadata"]["managedFields"].as_array();
     let is_users = |it: &Value| it["manager"] == "user" || it["subresource"] == "status";

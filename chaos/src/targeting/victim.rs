@@ -81,8 +81,8 @@ impl FaultTarget {
         matches!(self, Self::Any | Self::OrAny(_))
     }
 
-    /// Returns the members that this target can select, most preferred first. If the target
-    /// [accepts any member](Self::accepts_any_member), `choice` decides which of the equally preferred members comes first.
+    /// Returns the members that this target can select, best match first. For a target that can fall back to [any
+    /// member](Self::accepts_any_member), the random number `choice` breaks ties between equally good matches.
     #[must_use]
     pub fn ranked_victims(self, observed: &Observation, choice: u64) -> Vec<FaultVictim> {
         let rotated = |mut victims: Vec<FaultVictim>| {
@@ -107,8 +107,8 @@ impl FaultTarget {
         self.ranked_victims(observed, 0).into_iter().next()
     }
 
-    /// Returns all pods that this target selects. Returns none if too few exist, such as two followers when three are
-    /// required. `zones` maps node names to zones.
+    /// Returns all pods that this target selects. The result is empty if the target cannot be matched in full, for
+    /// example if it asks for three followers and only two exist. `zones` maps node names to zones.
     #[must_use]
     pub fn find_all_victims(
         self,
@@ -189,8 +189,8 @@ fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
 }
 
 impl FaultVictim {
-    /// Returns a copy with the details of the pod that now has the same name, and likewise for `peer`. Returns `None`
-    /// if either pod is missing or not running.
+    /// Returns a copy of this fault target, refreshed from the pod that has the same name in `observed`. The target's
+    /// `peer`, if any, is refreshed too. Returns `None` if either pod is missing or not running.
     #[must_use]
     pub fn with_current_pods(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
@@ -209,11 +209,11 @@ impl fmt::Display for FaultVictim {
     }
 }
 
-/// Whether etcd's member list shows the member in `pod` as a learner. If the pod's name is not listed, any unnamed
-/// learner counts, because a member has no name until it starts.
+/// Whether etcd's member list shows the member in `pod` as a learner. A member has no name until it starts. So if the
+/// list lacks the pod's name, the result is whether the list has an unnamed learner.
 ///
-/// Asking the member itself rarely works. After receiving a snapshot, a learner serves no requests until it has
-/// published its name, and by then it has been promoted.
+/// This uses the list because a learner rarely answers for itself. After receiving a snapshot, it serves no requests
+/// until it has published its name. By that time it has already been promoted.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);

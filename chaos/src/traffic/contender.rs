@@ -34,8 +34,9 @@ const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// Returns how often the shared-key clients send, or `None` if `rates` has no puts. To limit the load, together they
-/// send half as many requests as `rates.puts`, and each client sends at most once per `rates.per`.
+/// Returns the time between two requests of each client that competes for the shared keys, or `None` if `rates.puts` is
+/// 0. To limit the load, these clients together send half of `rates.puts` requests per period `rates.per`. The interval
+/// is never shorter than that period.
 pub(super) fn shared_key_request_interval(rates: TrafficRates) -> Option<Duration> {
     Some((rates.per * 2 * SHARED_KEY_CLIENT_COUNT).checked_div(rates.puts)?.max(rates.per))
 }
@@ -101,7 +102,8 @@ impl SharedKeyClient {
     }
 }
 
-/// Sends `request` for `key`. Writes ask for the previous value where possible, so that the checker can verify it too.
+/// Sends `request` for `key`. Swaps and deletes also ask etcd for the key's previous value, which gives the
+/// linearizability checker one more result to verify.
 async fn send(client: &mut Client, key: String, request: Request) -> Result<Response, Error> {
     Ok(match request {
         Request::Get => {

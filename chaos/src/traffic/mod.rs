@@ -1,10 +1,10 @@
-//! Background etcd clients that write and read known keys and record the history.
+//! Background etcd clients that write and read known keys, and record each request and response in a history.
 //!
-//! Clients connect through a [`Connector`]. Three additional clients compete for two shared keys with transactions,
-//! deletes and leases.
+//! Clients connect through a [`Connector`]. The regular clients use numbered keys. Three more clients compete for two
+//! shared keys with transactions, deletes and leases.
 //!
-//! Invariants: each numbered key has one writer, with one write in flight at a time. Every value is unique. A write
-//! without a response is recorded as unknown.
+//! Invariants: each numbered key has one writer, which sends one write at a time. No value is written twice. A write
+//! that gets no response is recorded with an unknown outcome.
 
 mod connection;
 mod contender;
@@ -53,8 +53,8 @@ pub struct TrafficRates {
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     pub keys: u32,
-    /// Numbers the recorded operation history. Each number uses its own key prefix. Pick a new number when restarting
-    /// clients on existing data: otherwise they would read values whose writes the new history does not contain.
+    /// The ID of the history (the log of client operations) to record. Each ID has its own key prefix. Use a new ID
+    /// when restarting clients on existing data, or they would read values that no write in the new history explains.
     pub history: u32,
 }
 
@@ -147,7 +147,7 @@ impl Traffic {
     }
 
     /// Sets whether clients may remove shared keys by deleting them or revoking leases. Call this right after
-    /// [`Traffic::start`]: a client that has already obtained a lease will revoke it regardless of this setting.
+    /// [`Traffic::start`]. A later call may be too late, because a client that already has a lease always revokes it.
     pub fn allow_removals(&self, removals: AllowedKeyRemovals) {
         *self.removals.lock() = removals;
     }
@@ -180,7 +180,8 @@ pub fn key_prefix(history: u32) -> String {
     }
 }
 
-/// Returns the time between operations of client `index`, or `None` if it has none. All clients total `rate` per `per`.
+/// Splits `rate` operations per period `per` evenly among `clients` clients. Returns the time between two operations of
+/// client number `index`, or `None` if that client's share is zero.
 fn operation_interval(rate: u32, per: Duration, clients: u32, index: u32) -> Option<Duration> {
     let share = rate / clients + u32::from(index < rate % clients);
     (share > 0).then(|| per / share)

@@ -1,7 +1,7 @@
 //! Chooses the requests that one client sends for the keys that several clients share.
 //!
-//! If a request's outcome is unknown, the client sends only reads until etcd answers again. So even a long outage
-//! leaves each client with at most one write on these keys whose outcome is unknown.
+//! After a request ends with an unknown outcome, the client sends only reads until etcd answers again. As a result, an
+//! outage of any length adds at most one write with an unknown outcome per client.
 
 use super::{SplitMix64, key_prefix};
 use crate::history::{Operation, Request, Response};

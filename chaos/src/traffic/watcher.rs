@@ -1,7 +1,7 @@
 //! A long-lived client that watches all keys and records every write it receives.
 //!
-//! It reconnects and resumes from the last revision it received. Only if that revision was compacted does it restart
-//! from the current revision, as Kubernetes informers do. The [`history`](crate::history) module checks the result.
+//! After losing its connection, the client resumes from the last revision it received. If that revision was compacted,
+//! it restarts from the current revision, like a Kubernetes informer. [`history`](crate::history) checks the records.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

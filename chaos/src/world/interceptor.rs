@@ -1,6 +1,6 @@
 //! Intercepts the operator's calls to Kubernetes and etcd, to inject faults and to record forbidden requests.
 //!
-//! Invariants: decisions depend only on call counts, so they are deterministic.
+//! Invariant: the interceptor picks the calls to disturb by counting them, so its choices are deterministic.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,8 +19,8 @@ use crate::{
     targeting::{CallTiming, OperatorCall},
 };
 
-/// Decides how a fault treats a call to the API server. The `bool` is true on every second call, so that a fault can
-/// let half of the calls through.
+/// A function that decides how a fault treats a call to the API server. Its `bool` argument alternates between true and
+/// false from call to call, so that a fault can affect only half of the calls.
 type FaultRule = Box<dyn Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send>;
 
 /// Intercepts the operator's calls to inject faults and record forbidden requests.
@@ -129,11 +129,12 @@ impl Interceptor for OperatorInterceptor {
         InterceptDecision::Pass
     }
 
-    /// Redirects watches and paginated lists to the stale API server.
+    /// Redirects watches and paginated lists to an API server with stale data, while a fault has set up such a server.
     ///
-    /// Stale watches are realistic, but stale lists are a deliberately harder test. Real servers send them only to
-    /// clients that accept any version, such as Go informers. The operator lists at the latest version, which is a
-    /// quorum read (Kubernetes documentation, "Kubernetes API concepts", semantics of `resourceVersion`).
+    /// Stale watches also happen in production. Stale lists do not happen to this operator, so they are a deliberately
+    /// harder test. A real server sends a stale list only to a client that accepts any version, such as a Go informer.
+    /// The operator asks for the latest version, which is a quorum read (Kubernetes documentation, "Kubernetes API
+    /// concepts", semantics of `resourceVersion`).
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
         if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
             return None;
@@ -180,8 +181,8 @@ impl InterceptorState {
         *self.situations.entry(what).or_default() += 1;
     }
 
-    /// Records a write to detect write storms. Skips Leases, which are renewed constantly, and creations, which have no
-    /// object path yet.
+    /// Counts `call` towards its object's write rate, to detect an operator that writes in a hot loop. Lease writes are
+    /// skipped, because Leases are renewed constantly. Creations are skipped, because their path names no object.
     fn track_write_rate(&mut self, call: &OutgoingCall, at: Duration) {
         let changes = call.to == CallDestination::Kubernetes
             && call.writes

@@ -1,7 +1,7 @@
-//! The [`World`] trait: the environment that a scenario runs in, simulated or real.
+//! The [`World`] trait: the simulated or real environment that a test scenario runs in.
 //!
-//! Each method is a capability; the default implementations report it as unsupported. Users and faults access a world
-//! only through this trait.
+//! The scenario's user actions and faults reach the environment only through this trait. An implementation overrides
+//! the methods that it supports. The default implementations report the operation as unsupported.
 
 mod active_fault;
 mod calls;
@@ -77,8 +77,8 @@ pub trait World: Send + Sync {
     /// Runs a task on the user's machine.
     fn spawn(&self, task: BoxFuture<()>);
 
-    /// Returns how long the test harness retries its own failed Kubernetes requests before it fails the run. Zero if
-    /// injected faults cannot affect the harness's requests.
+    /// Returns how long the test harness retries one of its own Kubernetes requests before it gives up and fails the
+    /// run. In a world where injected faults cannot affect these requests, no retries are needed and this is zero.
     fn patience(&self) -> Duration {
         Duration::ZERO
     }
@@ -103,8 +103,9 @@ pub trait World: Send + Sync {
         None
     }
 
-    /// Returns the etcd status of the member in each pod (given by UID), read directly from the simulator. An
-    /// unreachable member's entry is `None`. The whole result is `None` if members must be queried over the network.
+    /// Reads the etcd status of members directly from the simulator. Returns one entry for each given pod UID, which is
+    /// `None` if that member is unreachable. Returns `None` instead of a list if this world cannot read the status
+    /// directly. The caller must then query the members over the network.
     fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }

@@ -1,5 +1,5 @@
-//! Access to the processes, disks and network of simulated pods. Kubernetes and the operator are not notified of
-//! changes and must detect them.
+//! Lets faults act directly on the processes, disks and network of simulated pods. Kubernetes and the operator are not
+//! told about these changes, and must detect the effects themselves.
 
 use std::{io, sync::Arc};
 

@@ -1,6 +1,7 @@
 //! Injects outages and slow transfers into the backup store.
 //!
-//! Invariants: stored data is never changed; a transfer in progress keeps its delay when the fault ends.
+//! Invariants: these faults never change stored data. A transfer that a fault has slowed stays slow after the fault
+//! ends.
 
 use std::{
     fmt, io,

@@ -14,9 +14,10 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// When a volume has more snapshots than this, every second one is dropped.
 const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 
-/// Volume snapshots are taken only with at least this many voters. A member rolled back to a log that lists it as the
-/// only voter would elect itself and serve stale data before any operator could act. Two voters are not enough, because
-/// the second voter's addition may not have been synced to disk yet.
+/// The fewest voters with which the test takes a volume snapshot, to roll a member back to later. With one voter, the
+/// rolled-back member would find itself the only voter in its log. It would elect itself and serve stale data before
+/// any operator could act. With two voters the same can happen, because the log entry that added the second voter may
+/// not be on disk yet.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.

@@ -1,7 +1,7 @@
 //! Computes etcd's `HashKV` from a database file, without a running member (`storage/mvcc/hash.go` in etcd).
 //!
-//! The result is what a member with this database would return after finishing any pending compaction. Memory use is
-//! constant, plus one bit per key version up to the compacted revision.
+//! The result equals the hash that a member with this database would return once any pending compaction has finished.
+//! It needs a fixed amount of memory, plus one bit for each key version at or below the compacted revision.
 
 use std::{
     collections::BTreeMap,
@@ -112,8 +112,8 @@ impl RetainedVersions {
         self.bits[at] = if to { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Finds the rows that survive compaction at `compacted`: those still the latest version of their key at
-    /// `revision`. To bound memory, it reads the file several times, and tracks at most `max_keys` keys each time.
+    /// Finds the rows at or below revision `compacted` that survive compaction. A row survives if it is still its key's
+    /// latest version at `revision`. To limit memory use, the file is read in passes of at most `max_keys` keys each.
     async fn find_in_database(
         database: &Database,
         compacted: i64,

@@ -1,7 +1,7 @@
-//! Iterates over the buckets and rows of a bbolt file.
+//! Iterates over the buckets and rows (key-value pairs) of a bbolt file.
 //!
-//! Invariants: rows are returned once each, in key order, and a page cycle is an error. Memory holds one page per tree
-//! level, plus the read-ahead.
+//! Invariants: each row is returned once, in key order. Pages that refer to each other in a cycle cause an error. Only
+//! one page per tree level is held in memory, plus the data that has been read ahead.
 
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 

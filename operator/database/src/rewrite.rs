@@ -23,13 +23,14 @@ use crate::{
 const OUTPUT_BUFFER_BYTES: usize = 8 << 20;
 const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
-/// The TTL given to a lease that a rollback has to recreate. The lease ended before the snapshot was taken, so the
-/// snapshot does not contain its original TTL.
+/// The TTL for a lease whose original TTL is unknown. Rolling a snapshot back to an earlier revision can bring back a
+/// key whose lease ended before the snapshot was taken. That lease is not in the snapshot, so it must be recreated.
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// Keeps revisions from going backwards if a wrong clock gives a `RewriteOptions::begin_at` that is not above the last
-/// revision. The restored cluster then starts this far above the last revision instead.
+/// How far above its last revision a restored cluster starts if `RewriteOptions::begin_at` is too low to use.
+/// `begin_at` is derived from a clock, so a wrong clock can put it at or below the last revision. Starting there would
+/// make revisions go backwards.
 const FALLBACK_REVISION_INCREASE: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -40,8 +41,8 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// When replaying writes, drops key versions that had been overwritten by this revision. Ignored if `begin_at` is
-    /// set, because all overwritten versions are then dropped.
+    /// The revision to compact at: key versions that were overwritten at or before it are dropped. Applies only when
+    /// writes are replayed. Ignored if `begin_at` is set, because all overwritten versions are then dropped.
     pub compact: Option<i64>,
 }
 
@@ -54,7 +55,8 @@ pub enum ReplayEntry {
     Lease(Lease),
 }
 
-/// A function that opens a stream of the writes to replay. Each pass calls it again and skips revisions it already has.
+/// A function that opens a stream of the writes to replay. A rewrite makes two passes and opens the stream anew for
+/// each. It skips the revisions in the stream that it already has.
 pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync
@@ -176,8 +178,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Writes `rows` and `more`, merged in key order. If both have the same key, the row from `more` wins if its `bool`
-    /// is true, and the row from `rows` wins otherwise.
+    /// Merges `rows` and `more` in key order and writes the result. Each row in `more` comes with an overwrite flag. If
+    /// a key is in both inputs, the row from `more` is written only if its flag is true.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
@@ -207,9 +209,11 @@ struct Rewriter<'a> {
     live: Option<(i64, LiveVersions)>,
 }
 
-/// Maps the digest of each key to the revision of its latest version. Like etcd's own key index, this fits in memory.
-/// The second revision is set if the key was deleted exactly at the compaction revision. Both the version and its
-/// tombstone are then kept, because etcd releases differ in which of them they keep.
+/// The key versions that survive compaction. Maps the digest of each key to the revision of its latest version. Like
+/// etcd's own key index, the map is small enough to keep in memory.
+///
+/// The optional second revision is that of a tombstone, for a key that was deleted exactly at the compaction revision.
+/// etcd releases differ in whether they keep that tombstone or the version before it, so the rewrite keeps both.
 type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(version: &KeyAndLease) -> [u8; 16] {
@@ -391,8 +395,8 @@ impl Rewriter<'_> {
 /// Maps each lease ID to its granted TTL in seconds, if known. IDs are `u64` to match the `lease` bucket's order.
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
-/// Adds lease `id` to `leases`, the leases that the rewritten database must contain. Ignores 0, which means no lease.
-/// Fails if `leases` is full. `to` is the target revision, used only in the error.
+/// Records in `leases` that the rewritten database must contain lease `id`. An `id` of 0 means no lease and is ignored.
+/// Fails if `leases` already has [`MAX_TRACKED_LEASES`] entries. `to`, the target revision, is used only in that error.
 fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
         return Err(RewriteError::Leases(to));

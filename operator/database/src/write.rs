@@ -125,8 +125,8 @@ impl DatabaseWriter {
         self.append_to_node(level, item);
     }
 
-    /// Writes the full node at `level` as a page. A branch node's last child is first moved to the next node of that
-    /// level, so that the next node has at least two children.
+    /// Writes the full node at tree `level` as a page. If it is a branch node, its last child is held back and becomes
+    /// the first child of the next node at that level. This ensures that the next node gets at least two children.
     fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
             return self.flush_node(level);

@@ -1,7 +1,7 @@
-//! The `approve` command: lists pending approvals and sets the annotation for one of them.
+//! The `approve` command: lists the actions that await the user's approval, and approves one by setting its annotation.
 //!
-//! Invariant: the command writes an approval only if the cluster's status lists it as pending, because the status
-//! explains the approval's effect.
+//! Invariant: an action can be approved only while the cluster's status lists it as pending. This matters because the
+//! status is where the user learns what the action will do.
 
 use std::fmt::Write;
 

@@ -84,7 +84,8 @@ fn client_config_error(failure: &(dyn Error + 'static)) -> PluginError {
     PluginError::Refused(format!("failed to find a cluster: {why}; set KUBECONFIG or --kubeconfig"))
 }
 
-/// Awaits `response`, failing after `limit`. Only the headers are timed, so watches and port forwards can stay open.
+/// Awaits `response`, or fails after `limit`. The limit covers only the wait for the response headers, so a watch or
+/// port forward can stay open for longer.
 async fn with_timeout<T>(
     limit: Option<Duration>,
     response: impl Future<Output = Result<T, BoxError>>,
@@ -145,8 +146,8 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
     Ok(())
 }
 
-/// Loads the named kubeconfig, or else merges the existing files in `KUBECONFIG`, or else loads `~/.kube/config`.
-/// Returns `None` if no file exists.
+/// Loads the kubeconfig file `named`, if given. Otherwise merges the existing files that `KUBECONFIG` lists, or loads
+/// `~/.kube/config` if that variable is unset or empty. Returns `None` if this search finds no file.
 fn load_kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
     if let Some(file) = named {
         return read_kubeconfig(file).map(Some);
@@ -167,7 +168,8 @@ fn load_kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, Kubeco
     Ok(read)
 }
 
-/// Reads one kubeconfig file. Like client-go, treats empty fields as unset, so that a file merged later can set them.
+/// Reads one kubeconfig file. An empty `current-context`, `kind` or `apiVersion` is treated as unset, as in client-go.
+/// Otherwise the empty value would win over the value in a file that is merged later.
 fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
     let mut read = Kubeconfig::read_from(file)?;
     for value in [&mut read.current_context, &mut read.kind, &mut read.api_version] {

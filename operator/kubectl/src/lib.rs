@@ -173,8 +173,8 @@ pub(crate) async fn annotate_if_unchanged(
     }
 }
 
-/// Returns patch parameters with the plugin's field manager. The manager's name must not start with `kubectl`, because
-/// Flux removes the fields that managers with that prefix own.
+/// Returns patch parameters that name the plugin as the field manager. That name must not start with `kubectl`, because
+/// the GitOps tool Flux removes every field that is owned by a manager with this prefix.
 pub(crate) fn plugin_patch_params() -> PatchParams {
     PatchParams { field_manager: Some("etcd-plugin".to_owned()), ..PatchParams::default() }
 }

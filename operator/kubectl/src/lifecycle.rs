@@ -14,7 +14,7 @@ use crate::{
     plugin_patch_params,
 };
 
-/// How often `fence` tries to write its annotation. A write fails if the operator updates the status at the same time.
+/// The maximum number of attempts to write the fence annotation. An attempt fails if it races with a status update.
 const MAX_FENCE_ATTEMPTS: usize = 10;
 
 /// Pauses the cluster, so that the operator makes no changes to it.

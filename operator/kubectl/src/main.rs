@@ -89,7 +89,8 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     print_to_stdout(text.trim_end())
 }
 
-/// Prints `what` and returns whether to proceed: true with `--yes`, false without a terminal, else the user's answer.
+/// Prints `what` and returns whether to proceed. If `yes` (the `--yes` flag) is set, returns true without asking.
+/// Otherwise asks the user, or returns false if stdin is not a terminal.
 fn ask_to_confirm(what: &str, yes: bool) -> bool {
     if yes || !io::stdin().is_terminal() {
         print_to_stderr(what);

@@ -32,8 +32,8 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     })
 }
 
-/// Rewrites a section's relative links so that they work from a terminal: as URLs in a release build, and otherwise as
-/// paths in the repository.
+/// Rewrites the relative links in a runbook section, so that they can be followed from a terminal. In a release build
+/// they become URLs. In other builds they become paths from the repository root.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
     let root = match REPOSITORY_URL.is_empty() {

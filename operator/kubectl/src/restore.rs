@@ -1,7 +1,7 @@
 //! The `restore` command: validates the target, then asks the operator to replace the cluster's data with a backup.
 //!
-//! Invariant: a request runs only once. Its annotation names the current etcd cluster ID, and a restore changes that
-//! ID.
+//! Invariant: a request runs only once. The request is an annotation that names the current etcd cluster ID. The
+//! restore changes that ID, so the annotation no longer matches afterwards.
 
 pub(crate) mod request;
 mod verdict;
@@ -19,7 +19,8 @@ use operator::{
 
 use crate::{PluginError, Session, fail_with_message, map_kube_error};
 
-/// Default time to wait for the operator to accept or reject a restore. The operator backs up the current data first.
+/// Default time to wait for the operator to accept or reject a restore. It is long because the operator first backs up
+/// the current data.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The restore target that selects the highest revision in the backup store.

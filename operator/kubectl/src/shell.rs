@@ -83,7 +83,8 @@ pub async fn run_shell(
     run_ignoring_signals(process, what).await
 }
 
-/// Runs `process` until it exits. Ignores signals such as Ctrl-C, so that the plugin survives to delete the key file.
+/// Runs `process` until it exits. Meanwhile the plugin ignores signals such as Ctrl-C, because it must stay alive to
+/// delete the TLS key file afterwards.
 async fn run_ignoring_signals(
     mut process: Command,
     what: String,

@@ -1,6 +1,6 @@
 //! The `status` command: shows a cluster's problems, the operator's progress and the user's next steps.
 //!
-//! Invariant: a user with fewer permissions than the operator sees everything available, and a note on what is missing.
+//! Invariant: if the user lacks some permissions, the command shows what it can read and notes what is missing.
 
 use std::fmt::Write;
 
@@ -166,7 +166,8 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     }
 }
 
-/// If no running member could be queried, returns the first one's error. The likely cause is failed port forwarding.
+/// Returns the query error of the first running member, but only if the queries to all running members failed. When
+/// they all fail, port forwarding is probably broken.
 fn error_if_no_member_responds(explanation: &Explanation) -> Option<&str> {
     let mut running =
         explanation.members.iter().filter(|it| it.has_query_failed.is_some()).peekable();

@@ -1,11 +1,11 @@
 //! Checks that the operations on each key are linearizable (Herlihy and Wing, 1990).
 //!
-//! For each key there must be an order of its operations, each placed between its call and its
-//! return, in which a sequential etcd gives the recorded responses. An operation of unknown
-//! outcome may take effect at any time after its call, or never. Keys are independent, because no
-//! request touches two keys and each lease is used with one key, so each key is searched alone.
+//! The check searches for an order of the operations that explains the recorded responses, if etcd ran them one at a
+//! time. Each operation must take effect between its call and its return. An operation with an unknown outcome may take
+//! effect at any time after its call, or never.
 //!
-//! `chaos/porcupine` compares the verdicts with those of Porcupine, which etcd's own tests use.
+//! Each key is searched separately. This is valid because no request touches two keys, and no lease is used with two
+//! keys. `chaos/porcupine` compares the verdicts with those of Porcupine, the checker that etcd's own tests use.
 
 mod model;
 mod prepare;
@@ -42,8 +42,8 @@ impl SearchBudget {
     }
 }
 
-/// Checks that the history is linearizable, using the default search budget. A key that exhausts the budget is reported
-/// as a violation; [`verify`] reports it as undecided instead.
+/// Checks that the history is linearizable, with the default limit on search effort. If the search for a key hits that
+/// limit, the key is reported as a violation. Use [`verify`] to have such keys reported as undecided instead.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     verify(&history.operations(), SearchBudget::default()).into_violations()

@@ -1,11 +1,11 @@
-//! Prepares the linearizability search. Each operation of unknown outcome would double the search space, so these rules
-//! resolve or drop as many as possible. No rule changes the verdict:
+//! Prepares the operations for the linearizability search. Each operation with an unknown outcome would double the
+//! search space. The following rules resolve or drop such operations, without changing the verdict:
 //!
-//! - If a response returned a write's value, the write took effect before that response arrived.
-//! - A write whose value was never returned or compared is dropped: no response depends on it. A write with a lease is
-//!   kept, because revoking the lease then deletes the key.
-//! - Reads are dropped. So is the grant of a lease that no other request uses.
-//! - Equal requests, such as deletes, are interchangeable, so the search only counts them.
+//! - If some response returned the value of a write, that write must have taken effect before the response arrived.
+//! - If the value of a write was never returned or compared, no response depends on the write, so it is dropped. The
+//!   exception is a write with a lease: if it took effect, revoking the lease deletes the key.
+//! - A read is dropped. A lease grant is dropped if no other request uses the lease.
+//! - Identical requests, such as deletes, are interchangeable, so the search tracks only how many of them took effect.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

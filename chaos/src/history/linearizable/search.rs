@@ -1,9 +1,9 @@
 //! Searches for a linearization of the operations on one key.
 //!
-//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), extended for optional operations
-//! (those of unknown outcome). An optional operation that is still unused can be used later or never, so using fewer is
-//! always at least as good. The search therefore tries orders with fewer optional operations first. It skips a state
-//! that it has reached before with a subset of the same optional operations.
+//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), extended for optional operations.
+//! An operation is optional if its outcome is unknown, so an order may include it or leave it out. Reaching a state
+//! with fewer optional operations is never worse, because the unused ones remain available. The search therefore tries
+//! such orders first. It skips a state if an earlier visit needed only a subset of the optional operations used now.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -102,8 +102,8 @@ impl<'a> SearchNode<'a> {
         })
     }
 
-    /// Returns the search nodes that result from running one more request whose outcome is unknown. Skips requests that
-    /// were sent after `now`, and requests that would leave the key's state unchanged.
+    /// Returns every search node that is reached by applying one more optional request (a request with an unknown
+    /// outcome). A request is skipped if it was sent after `now`, or if it would not change the key's state.
     fn successors_by_optional_request(
         &self,
         problem: &SearchProblem<'a>,

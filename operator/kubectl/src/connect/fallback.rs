@@ -1,6 +1,7 @@
-//! Builds the client configuration when kube's loader fails on the proxy settings.
+//! Builds the client configuration by hand if the `kube` crate fails to load it because of the proxy settings.
 //!
-//! kube rejects values that kubectl accepts, such as a trailing comma in `NO_PROXY`, and has no option to skip them.
+//! `kube` rejects settings that kubectl accepts, such as a trailing comma in `NO_PROXY`, and cannot be told to ignore
+//! them.
 
 use k8s_openapi::ByteString;
 use kube::{

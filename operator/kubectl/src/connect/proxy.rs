@@ -1,5 +1,5 @@
-//! Selects the proxy for the API server by the rules of kubectl, which are those of Go's
-//! `golang.org/x/net/http/httpproxy`.
+//! Selects the proxy through which to reach the API server. Follows the same rules as kubectl, which takes them from
+//! the Go package `golang.org/x/net/http/httpproxy`.
 
 use std::net::IpAddr;
 

@@ -90,10 +90,12 @@ fn to_redacted_yaml(mut object: Value) -> String {
         .unwrap_or_else(|failure| format!("failed to serialize: {failure}\n"))
 }
 
-/// The report keeps only annotations in these domains, because other tools may store whole manifests in annotations.
+/// The domains whose annotations appear in the diagnostic report. All other annotations are left out, because other
+/// tools may store whole manifests in them.
 const KEPT_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
-/// Container fields that the report redacts, as they may hold passwords. In the etcd container, only `env` is redacted.
+/// The container fields whose values are redacted in the diagnostic report, because they may hold passwords. The etcd
+/// container is an exception: there, only `env` is redacted.
 const SENSITIVE_FIELDS: [&str; 4] = ["args", "command", "env", "httpHeaders"];
 
 /// Redacts possible secrets, including those in JSON stored as a string, and removes `managedFields`.

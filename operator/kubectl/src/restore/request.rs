@@ -1,8 +1,8 @@
 //! Submits a restore request, and waits until the operator accepts or rejects it.
 //!
-//! Invariant: every write to the EtcdCluster is conditional on the `resourceVersion` of the last watch event. So the
-//! plugin cannot withdraw a request whose restore has just started, and never acts on a status that is older than the
-//! plugin's own last write.
+//! Invariant: every write to the EtcdCluster has a precondition: the `resourceVersion` of the last watch event. If the
+//! operator has just started the restore, an attempt to withdraw the request therefore fails. The precondition also
+//! keeps the plugin from acting on a status that is older than its own last write.
 
 use std::time::Duration;
 
@@ -64,7 +64,8 @@ enum WatchOrAnnotateError {
 
 /// Requests a restore by setting the restore annotation to `value`, and waits until the operator accepts the request.
 ///
-/// `cluster` is the EtcdCluster that the user confirmed. No request is made if its UID or cluster ID has changed.
+/// `cluster` is the EtcdCluster as it was when the user confirmed the restore. If its UID or etcd cluster ID has
+/// changed since then, it is no longer the cluster that the user meant, so no request is made.
 pub(crate) async fn submit_and_wait(
     session: &Session,
     cluster: &EtcdCluster,
@@ -104,8 +105,8 @@ struct RestoreRequest<'a> {
 }
 
 impl RestoreRequest<'_> {
-    /// Requests the restore by writing its annotation. If an earlier request is present, first removes that request's
-    /// annotation and waits until the status no longer mentions that request.
+    /// Requests the restore by writing the restore annotation. If the annotation of an earlier request is still there,
+    /// removes it first. The new annotation is written only once the status no longer mentions the earlier request.
     async fn submit(&mut self) -> Result<(), RestoreRequestError> {
         let mut awaits_cleanup = false;
         loop {
@@ -201,8 +202,8 @@ impl RestoreRequest<'_> {
         written.map_err(|error| Annotate(error.into()))
     }
 
-    /// Converts a failure to write the restore annotation into an error that says whether the write may have been
-    /// applied anyway. Only a 4xx response proves that it was not.
+    /// Converts a failed write of the restore annotation into an error for the user. A 4xx response proves that the
+    /// write was not applied. After any other failure, the error warns that the restore request may be in place anyway.
     fn classify_submit_error(&self, cause: WatchOrAnnotateError) -> RestoreRequestError {
         if let Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)

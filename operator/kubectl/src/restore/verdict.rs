@@ -1,5 +1,6 @@
-//! Determines from an EtcdCluster's status whether the operator has accepted or rejected a restore request. Only the
-//! cluster ID, `status.restore` and the condition reasons decide this. Message text is merely shown to the user.
+//! Determines from an EtcdCluster's status whether the operator has accepted or rejected a restore request. The
+//! decision uses only the cluster ID, `status.restore` and the `reason` fields of conditions, never the text of a
+//! message.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use operator::api::{DEGRADED, EtcdClusterStatus, PROGRESSING, RestorePhase};
@@ -20,7 +21,8 @@ pub(super) enum RestoreVerdict<'a> {
     Rejected(&'a str),
 }
 
-/// Returns the state of a restore request. `cluster_id` is the etcd cluster ID at request time; a restore changes it.
+/// Returns the state of a restore request. `cluster_id` is the etcd cluster ID at the time of the request. A restore
+/// changes that ID, so a different ID in `status` means that the request was accepted.
 pub(super) fn restore_verdict<'a>(
     status: &'a EtcdClusterStatus,
     cluster_id: &str,
@@ -51,7 +53,8 @@ pub(super) fn restore_verdict<'a>(
     pending.map_or(Absent, |it| Pending(&it.message))
 }
 
-/// Whether a restore is running. Also checks `Degraded`, because `Progressing` may show a restore step as its reason.
+/// Whether a restore is running, according to the reason of the `Progressing` or the `Degraded` condition.
+/// `Progressing` alone is not enough, because its reason may name the current step of the restore instead.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     let says_restoring = |type_: &str| find_condition(status, type_, &[REASON_RESTORING]).is_some();
     says_restoring(PROGRESSING) || says_restoring(DEGRADED)
