@@ -2,8 +2,9 @@
 //! file), and deletes expired backups.
 //!
 //! Invariants: the backup has every write acknowledged before the agent started. The manifest is written last. A backup
-//! already in the store is not taken again. A backup that an earlier cluster stored under the same name is reused only
-//! with `--only-found`, or if the EtcdBackup was created within `REUSE_EARLIER_BACKUP_WITHIN` after the current cluster.
+//! already in the store is not taken again. An earlier cluster's backup of the same name counts as already in the store
+//! in only two cases: `--only-found` is set, or the EtcdBackup was created soon after the current EtcdCluster (see
+//! `REUSE_EARLIER_BACKUP_WITHIN`).
 
 use std::sync::Arc;
 
@@ -89,8 +90,8 @@ async fn take_and_upload_backup(
     })
 }
 
-/// Returns the requested backup if the store already has it. That happens in two cases: an earlier agent pod finished
-/// but its result was lost, or the EtcdBackup was recreated together with its cluster and so lost its status.
+/// Returns the requested backup if the store already has it. An earlier agent pod may have stored the backup without
+/// its result reaching the operator. Or the EtcdBackup may have been recreated with its cluster, and lost its status.
 pub(super) async fn find_existing_backup(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -131,17 +132,17 @@ pub(super) async fn find_existing_backup(
 
 /// Whether `job` asks for the stored backup `taken` instead of a new one. Both have the same name and cluster.
 ///
-/// True if their request times are equal. If `job` is later, it is assumed to come from a recreated EtcdBackup, and the
-/// result is also true, in three cases: `job.only_found` is set; both backups are scheduled; or the cluster's current
-/// `revision` is below the revision of `taken`.
+/// True if both were requested at the same time. A later `job` may come from a recreated EtcdBackup, so it also matches
+/// if any of these holds: `job.only_found` forbids a new backup; both backups are scheduled; or `taken` has a higher
+/// revision than the cluster's current `revision`.
 fn job_requests_stored_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
     let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
     let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
     taken.time == job.time || is_copy
 }
 
-/// Whether the stored backup `taken` is older than the current cluster. A newer backup under another UID must not be
-/// reused, because it may belong to a running cluster that has the same name and shares the store.
+/// Whether the backup `taken`, stored by another cluster with the same name, is older than the current cluster. Only
+/// such a backup may be reused. A newer one may come from a cluster that is still running and shares the store.
 fn backup_predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
     taken.time < job.cluster_since.unwrap_or(job.time)
 }
@@ -159,11 +160,12 @@ enum BackupRequestIntent {
 
 /// An EtcdBackup created this soon after its EtcdCluster is assumed to refer to an earlier cluster's stored backup.
 const REUSE_EARLIER_BACKUP_WITHIN: SignedDuration = SignedDuration::from_mins(10);
-/// An EtcdBackup created at least this long after its EtcdCluster always means a new backup. One created sooner might
-/// have been re-applied during a disaster recovery, and refer to an existing backup.
+/// An EtcdBackup created at least this long after its EtcdCluster is treated as a request for a new backup. An
+/// EtcdBackup created sooner may be an old object that the user re-applied after a disaster, and may thus refer to a
+/// backup that is already in the store.
 const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// Whether `job` can only mean a new backup, so that it is safe to proceed without searching the store for an old one.
+/// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.
 fn can_only_mean_new_backup(job: &BackupJob) -> bool {
     !job.only_found
         && (job.keep.is_some() || infer_request_intent(job) == BackupRequestIntent::Other)

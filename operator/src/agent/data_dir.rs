@@ -1,7 +1,8 @@
-//! Restores from the data directory of a stopped member. One agent copies the directory, a sidecar etcd replays its WAL
-//! (see `resources/backup/agent_pod.rs`), and a second agent takes a snapshot from that etcd.
+//! Restores from the data directory of a stopped member, in three steps. A backup agent copies the directory. A sidecar
+//! etcd starts on the copy and replays its WAL (see `resources/backup/agent_pod.rs`). A second agent then takes a
+//! snapshot from the sidecar.
 //!
-//! Invariants: the source is never modified, and a source that changes during the copy is rejected.
+//! Invariants: the original directory is never modified. If it changes while being copied, the restore fails.
 
 use std::{sync::Arc, time::Duration};
 
@@ -83,7 +84,8 @@ async fn list_data_dir_files(
     Ok(files)
 }
 
-/// Downloads a snapshot to `staging` from the sidecar etcd that serves a copied data directory, then applies `edit`.
+/// Takes a snapshot from the sidecar etcd, which runs on a copy of the data directory to restore. Saves the snapshot in
+/// `staging` and applies `edit` to it.
 pub(super) async fn snapshot_from_sidecar_etcd(
     job: &FetchJob,
     folder: &str,

@@ -1,9 +1,9 @@
-//! Downloads and verifies a backup, rewrites it to the requested revisions, and frees space for it on the member's
-//! volume. `etcdutl` then builds the data directory from the result.
+//! Prepares a restore: downloads and verifies a backup, adjusts its revisions as requested, and frees space on the
+//! member's volume. `etcdutl` then builds the data directory from the prepared snapshot.
 //!
-//! Invariants: the download matches the checksum in its manifest, and the staged snapshot has the checksum that
-//! `etcdutl` expects. The store is never modified. Nothing on the volume is deleted before its replacement is fully
-//! staged.
+//! Invariants: the download must match the checksum in the backup's manifest. The prepared snapshot ends with the
+//! checksum that `etcdutl` expects. The backup store is never modified. Nothing on the volume is deleted until the
+//! prepared snapshot is complete.
 
 use std::sync::Arc;
 
@@ -57,8 +57,8 @@ pub(super) async fn run_fetch(
     Ok(AgentSuccessMessage { done, reached: Some(reached) })
 }
 
-/// Checks that the snapshot fits the backend quota, then empties the new member's data directory. The snapshot must
-/// already be complete in `staging`, because the deleted data may be the only other copy.
+/// Checks that the snapshot fits the backend quota, then empties the new member's data directory. Call this only once
+/// the snapshot is complete in `staging`. If the download had failed, the old data could have been the last copy.
 async fn check_quota_and_clear_volume(
     job: &FetchJob,
     backup: Manifest,
@@ -76,7 +76,8 @@ async fn check_quota_and_clear_volume(
     Ok(AgentOutcome { backup: Manifest { name, ..backup }, pruned: Vec::new() })
 }
 
-/// Downloads an operator-made backup to `staging`, then applies the target and starting revisions that `job` asks for.
+/// Downloads a backup that the operator took to `staging`. If requested, restores its data to the target `job.to`, and
+/// makes the restored cluster start at revision `job.begin_at`.
 async fn fetch_cluster_backup(
     job: &FetchJob,
     cluster: &ClusterPath,
@@ -119,7 +120,8 @@ async fn fetch_cluster_backup(
     Ok((stored.manifest, reached))
 }
 
-/// Fails if the downloaded database would fill the backend quota. etcd itself would not notice until the first write.
+/// Fails if the downloaded database is at least as large as etcd's backend quota. Without this check, the restore would
+/// succeed, and etcd would notice the problem only at the first write.
 async fn check_database_fits_quota(
     job: &FetchJob,
     staging: &Arc<dyn ObjectStore>,
@@ -134,8 +136,8 @@ async fn check_database_fits_quota(
     Err(FetchError::Quota { name: name.to_owned(), size, quota })
 }
 
-/// Deletes all files in `data_dir`, because `etcdutl` requires an empty directory. Pass only a directory in which no
-/// member has run, or one whose data has already been backed up.
+/// Deletes all files in `data_dir`, because `etcdutl` restores only into an empty directory. To avoid data loss, the
+/// caller must make sure that no member has ever run in `data_dir`, or that its data is backed up.
 async fn clear_directory(volume: &Arc<dyn ObjectStore>, data_dir: &str) -> Result<(), FetchError> {
     let folder = Path::from(data_dir);
     let cleared = async {

@@ -1,7 +1,7 @@
-//! Resolves a backup name, revision or time to a full backup and the change log files to replay after it.
+//! Finds the full backup, and the change log files to replay onto it, for a given backup name, revision or time.
 //!
-//! Invariants: if several clusters with the same name match, the error lists them instead of guessing. If a revision
-//! cannot be restored, the error names the nearest ones that can.
+//! Invariants: if the store has matches from several clusters with the same name, the search fails and lists those
+//! clusters. If a revision cannot be restored, the error names the nearest revisions that can be.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,8 +26,9 @@ use super::{
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
-/// A restore to a time is rejected if the change log has no timestamp within this period before that time. A running
-/// archiver writes a timestamp at least every five minutes, so a longer silence means that writes may be missing.
+/// When restoring to a point in time, the change log must have a timestamp at most this long before that time. A
+/// running archiver writes a timestamp at least every five minutes. A longer gap means that the archiver was not
+/// running, so writes may be missing and the restore is rejected.
 const MAX_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy)]
@@ -155,8 +156,9 @@ async fn search_cluster_files(
     Ok(found.collect())
 }
 
-/// Selects an earlier backup plus the log files that lead from it to `backup`, so that a restore tests the change log.
-/// Returns `None` if the log has a gap, or if the etcd version and keys in `query` cannot read the earlier backup.
+/// Selects an earlier backup, and the log files that bring it up to the revision of `backup`. Restoring these instead
+/// of `backup` tests the change log. Returns `None` if the log has a gap, or if the earlier backup cannot be read with
+/// the etcd version and decryption keys in `query`.
 async fn select_previous_backup_and_log(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -192,8 +194,9 @@ async fn select_previous_backup_and_log(
     Ok(None)
 }
 
-/// Selects a backup from which revision `to` can be restored. The first choice is an earlier backup plus the change
-/// log, because the log records lease TTLs. The fallback is a later backup, with the writes after `to` removed.
+/// Selects a backup from which revision `to` can be restored. Prefers to replay the change log onto a backup at or
+/// before `to`, because the log also records lease TTLs. If that is not possible, selects a later backup, from which
+/// the restore removes the writes after `to`.
 fn select_backup_for_revision(
     mut backups: Vec<StoredBackup>,
     log: &LogFilesByHistory,
@@ -230,8 +233,9 @@ fn select_backup_for_revision(
     Vec::new()
 }
 
-/// Converts `time` to a revision using the change log. Returns the `HistoryId` in effect at `time`, the last revision
-/// logged by `time`, and the log timestamp that dates this revision. Returns `None` if the log does not cover `time`.
+/// Uses the change log to find the revision that the cluster had at `time`. Takes the last timestamp in the log at or
+/// before `time`. Returns the log's `HistoryId`, the revision reached at that timestamp, and the timestamp itself.
+/// Returns `None` if the log does not cover `time`.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,
@@ -276,7 +280,8 @@ async fn revision_at_time(
     Ok(Some((history, revision, logged)))
 }
 
-/// Returns the last timestamp in `file` that is at or before `time`, and the revision that the log had reached by then.
+/// Reads the timestamps in the change log `file`, and returns the last one at or before `time`. Also returns the
+/// revision of the last write before that timestamp.
 async fn last_timestamp_before(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,

@@ -66,8 +66,9 @@ where
     HttpClient::new(TimeoutClient { client, proxies, has_answered, unknown_since })
 }
 
-/// Builds the production HTTP client, which uses TCP, TLS for `https` URLs, and the proxies set in `variables`. It
-/// trusts Mozilla's root CAs, the system's (or those in `SSL_CERT_FILE`), and those in the store's Secret.
+/// Builds the production HTTP client for backup stores. Proxy settings come from the environment `variables`. For
+/// `https` URLs, the client trusts three sets of CAs: Mozilla's roots, the system's roots (which `SSL_CERT_FILE`
+/// replaces if set), and the CAs in the store's Secret.
 pub fn production_http_client(
     variables: &BTreeMap<String, String>,
 ) -> Result<HttpClient, HttpClientError> {
@@ -140,8 +141,9 @@ where
 struct UntrustedCertificate(#[source] legacy::Error);
 
 impl<C> TimeoutClient<C> {
-    /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried. TLS and DNS errors are
-    /// retried if the store has responded before: a starting proxy may serve the wrong certificate for a few seconds.
+    /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried. If the store has never
+    /// responded, a TLS error or a lasting DNS failure is taken for misconfiguration and is not retried. After a first
+    /// response, both are retried, because a starting proxy may briefly serve the wrong certificate.
     fn classify_error(&self, error: legacy::Error) -> HttpError {
         let tls_error = trust::find_tls_error(&error);
         let untrusted = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);

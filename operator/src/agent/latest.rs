@@ -1,6 +1,6 @@
-//! Selects the backup and log files that restore a cluster's latest state: the highest revision since the cluster's
-//! last restore or quorum recovery. If a file needed for that revision is missing, the search fails. It never falls
-//! back to an older state.
+//! Selects the backup and log files that restore a cluster's latest state. The latest state is the highest revision
+//! since the cluster's last restore or quorum recovery. If a file needed to reach that revision is missing, the search
+//! fails instead of falling back to an older state.
 
 use std::sync::Arc;
 
@@ -29,8 +29,9 @@ pub(super) async fn find_latest_state(
     Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
 }
 
-/// Returns the highest revision that the store can restore for the cluster of `job`. Returns `None` if the store cannot
-/// be read, or if its latest backups record a different number of quorum recoveries than `job`.
+/// Returns the highest revision that can be restored from the store for `job.cluster`. Returns `None` if the store
+/// cannot be read. Also returns `None` if the latest backup's quorum recovery count differs from `job.recoveries`,
+/// because revisions are not comparable across a recovery.
 pub(super) async fn highest_restorable_revision(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,
@@ -45,8 +46,8 @@ pub(super) async fn highest_restorable_revision(
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
 }
 
-/// Reads the manifests in `files`, newest first. Skips invalid ones, but fails if the newest is invalid, because that
-/// backup may hold the latest state.
+/// Reads the backup manifests in `files`, newest first. An invalid newest manifest is an error, because that backup may
+/// hold the cluster's latest state. Older invalid manifests are skipped.
 async fn read_backups(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterBackupFiles,
@@ -103,8 +104,8 @@ fn select_latest_state(
     }
 }
 
-/// Returns the newest backup taken after the latest quorum recovery. Compares recovery counts before times, because a
-/// backup's recorded time is when it was requested, and a recovery may happen between the request and the snapshot.
+/// Returns the newest of the backups with the highest quorum recovery count. Times alone could mislead: a backup
+/// records when it was requested, but its snapshot may have been taken later, after a recovery.
 fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(HistoryId { cluster, .. }) = history_id_of(&backups[0]) else { return &backups[0] };
     let recoveries = |it: &&StoredBackup| {
@@ -113,8 +114,8 @@ fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Returns the highest revision in log files that are newer than all `backups` but cannot be restored, because the
-/// store has no full backup with their `HistoryId`. Returns `None` if there are no such files.
+/// Looks for log files that cannot be restored because none of `backups` has their `HistoryId`. Considers only files
+/// that are newer than every backup. Returns the highest revision in those files, or `None` if there are none.
 fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));

@@ -1,8 +1,9 @@
-//! Backup file names and manifest format versions. A backup is a snapshot (`.db[.zst][.age]`) and a manifest (`.json`
-//! metadata). Both are named `PREFIX/NAMESPACE/NAME/UID/TIME-REVISION-ID`, with the user's prefix unchanged.
+//! Backup file names and manifest format versions. A backup is two files: a snapshot (`.db[.zst][.age]`) and a manifest
+//! (`.json` metadata). Both are named `PREFIX/NAMESPACE/NAME/UID/TIME-REVISION-ID`. `PREFIX` is the store's prefix,
+//! exactly as the user wrote it.
 //!
-//! Invariants: a backup exists only while its manifest exists, so the manifest is written last and deleted first. A
-//! cluster's file names sort by time.
+//! Invariants: a snapshot without a manifest does not count as a backup. The manifest is therefore written last and
+//! deleted first. Sorting a cluster's file names puts them in time order.
 
 use std::{fmt, str::FromStr};
 
@@ -30,8 +31,8 @@ pub(super) fn manifest_path_for(file: &Path) -> Option<Path> {
     Some(replace_suffix(file, suffix, MANIFEST_SUFFIX))
 }
 
-/// Shortens a long `age` public key for the manifest. The manifest must fit in the pod's termination message (4 KiB),
-/// and a whole post-quantum key would take half of that space.
+/// Shortens a long `age` public key before it is recorded in a backup's manifest. The agent returns the manifest in its
+/// pod's termination message, which holds only 4 KiB. One whole post-quantum key would take half of that.
 pub(super) fn truncate_public_key(recipient: &str) -> String {
     const X25519_RECIPIENT_LENGTH: usize = 62;
     match recipient.trim().split_at_checked(X25519_RECIPIENT_LENGTH) {
@@ -89,8 +90,8 @@ impl ClusterPath {
         self.path_segments(prefix).map(part).collect()
     }
 
-    /// Returns the store directories that may hold the cluster's files: the current one, then the one that older
-    /// operator releases used, if different. The two can differ because older releases escaped paths twice.
+    /// Returns the store directories that may hold the cluster's files, starting with the current directory. Older
+    /// operator releases escaped paths twice. If that gives a different path, it is returned second.
     pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
         let mut folders = vec![self.store_directory(prefix), Path::from(escaped.as_ref())];
@@ -111,8 +112,8 @@ pub(super) fn replace_suffix(file: &Path, suffix: &str, other: &str) -> Path {
     path.expect("replacing the suffix keeps a path valid")
 }
 
-/// Returns the file stem that a backup's snapshot and manifest share. The revision is zero-padded, so that stems sort
-/// correctly. A hash of `name` tells apart two backups that have the same revision and were requested in one second.
+/// Returns `TIME-REVISION-HASH`, the file stem of a backup's snapshot and manifest. Zero-padding the revision makes
+/// stems sort correctly. The hash of `name` keeps stems unique if two backups have the same second and revision.
 pub(super) fn backup_file_stem(time: Timestamp, revision: i64, name: &str) -> String {
     let time = time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ");
     format!("{time}-{revision:019}-{}", hash_backup_name(name))

@@ -9,12 +9,13 @@ use serde_json::{Value, json};
 
 use crate::api::BackupWaitReason;
 
-/// The middle of the error message for an encrypted backup without a decryption key. The caller prepends a subject,
-/// such as "the backup", and appends the spec field to set.
+/// Part of the error message that reports an encrypted backup without a decryption key. The caller puts a subject
+/// before this text, such as "the backup", and puts the name of the spec field to set after it.
 pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
      Secret and reference it in";
 
-/// The end of the error message for restoring a backup that requires login into a cluster without client certificates.
+/// The end of the error message for this case: a backup has etcd authentication enabled, but the cluster to restore it
+/// into has no client certificates.
 pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so \
      clients need certificates to log in: set spec.tls to enable client certificates";
 
@@ -102,7 +103,8 @@ pub struct AgentOutcome {
     pub pruned: Vec<String>,
 }
 
-/// Precedes the reason code at the end of a failure message. The code is last because the kubelet cuts off the start.
+/// Separates a failure message from its reason code. The code goes last, because the kubelet keeps only the end of a
+/// long message.
 const REASON_SEPARATOR: &str = "\nreason=";
 
 /// The termination message of an agent that has succeeded.

@@ -1,7 +1,7 @@
-//! Deletes expired full backups and orphaned snapshots from the store, and reports the deleted backups to the operator.
+//! Deletes expired full backups, and snapshots that have no manifest. Reports the deleted backups to the operator.
 //!
-//! Invariants: a pruning failure never fails the new backup; it is logged and retried with the next one. The manifest
-//! is deleted before the snapshot. Only this cluster's files are touched.
+//! Invariants: if pruning fails, the backup that was just taken still succeeds. The failure is logged, and the next
+//! backup prunes again. A manifest is deleted before its snapshot. Only this cluster's files are touched.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,12 +29,12 @@ use crate::{
 /// A snapshot without a manifest is deleted once it is this old.
 const ORPHANED_SNAPSHOT_AGE: SignedDuration = SignedDuration::from_hours(24);
 
-/// The size limit for the agent's termination message, below the kubelet's 4096 bytes. The message lists the deleted
-/// backups, so pruning stops when the message is full, and continues after the next backup.
+/// The size limit for the agent's termination message; the kubelet allows 4096 bytes. The message must list every
+/// deleted backup, so the agent stops deleting when the message is full. The next backup's agent deletes the rest.
 const MAX_TERMINATION_MESSAGE_BYTES: usize = 4000;
 
-/// Pruning stops after this many failed deletions. One locked object must not block the rest, but several failures
-/// suggest that the store denies deletion.
+/// Pruning stops after this many failed deletions. A single failure may just be one locked object, so pruning goes on.
+/// Several failures suggest that the store denies all deletions.
 const MAX_FAILED_DELETES: usize = 3;
 
 /// Deletes the backups that `rule` does not retain, and orphaned snapshots. Failed deletions are only logged.
@@ -125,15 +125,15 @@ async fn find_prunable_files(
     Ok((backups, orphaned_snapshots(&files, job.time)))
 }
 
-/// Returns the time of the backup that the oldest point-in-time restore starts from: the newest backup that is at least
-/// `job.log_hours` old, or the oldest backup if all are younger.
+/// Returns the time of the oldest backup that point-in-time recovery needs to cover the last `job.log_hours` hours.
+/// This is the newest backup taken before that period. If there is none, it is the oldest backup.
 fn oldest_needed_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }
 
-/// Returns the times of the backups in the recovery window that follow a gap in the change log. These backups must be
-/// kept, because the log after a gap cannot be replayed onto an earlier backup.
+/// Returns the times of backups to keep because each is the first one after a gap in the change log. The log after a
+/// gap cannot be replayed onto an earlier backup. Only backups from the last `job.log_hours` hours are considered.
 fn backups_after_log_gaps(
     backups: &[StoredBackup],
     files: &[ObjectMeta],

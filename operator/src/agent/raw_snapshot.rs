@@ -1,6 +1,6 @@
-//! Restores from raw snapshots: `etcdctl snapshot save` files and members' `db` files, which have no manifest.
+//! Restores from raw snapshots, which the operator did not take: `etcdctl snapshot save` files and members' `db` files.
 //!
-//! Invariants: a checksum is verified if there is one. A `db` file has none, so all its rows are read before a restore.
+//! Invariants: a file's checksum is verified. A `db` file has no checksum, so it is checked by reading all its rows.
 
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ pub(super) async fn fetch_raw_snapshot(
     validate_and_rewrite_database(job, found, edit, staging).await
 }
 
-/// Describes a downloaded etcd database file. Used in place of a manifest for data that the operator did not back up.
+/// Describes a downloaded etcd database file that the operator did not back up, and that thus has no backup manifest.
 pub(super) struct StagedDatabaseInfo {
     /// The database's path as the user wrote it. Used as the backup's name in messages.
     pub(super) name: String,
@@ -111,7 +111,7 @@ pub(super) async fn validate_and_rewrite_database(
     Ok(backup)
 }
 
-/// Returns the store paths to try for `file`: `PREFIX/file`, then plain `file` in case the user included the prefix.
+/// Returns the paths at which to look for `file`: under the store's prefix, then as given (it may include the prefix).
 pub(super) fn candidate_store_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
@@ -151,7 +151,8 @@ async fn find_snapshot_file(
     Err(RawSnapshotError::NotFound { file: paths[0].to_string(), nearby }.into())
 }
 
-/// Reads the two bbolt meta pages. Every commit changes one, so comparing two reads shows whether the file is in use.
+/// Reads the two meta pages of a bbolt database file. Every commit changes one of these pages. If two reads differ, the
+/// caller therefore knows that etcd is still writing to the file.
 async fn read_meta_pages(
     store: &Arc<dyn ObjectStore>,
     found: &ObjectMeta,
@@ -175,7 +176,7 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
     Vec::new()
 }
 
-/// Returns `checked`, the result of verifying a checksum. A member's `db` file has no checksum, and gives `Ok(None)`.
+/// Turns the "no checksum" error in `checked` into `Ok(None)` if the file may be a member's `db` file, which has none.
 fn allow_missing_checksum(
     checked: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,

@@ -1,8 +1,9 @@
-//! Checks that an in-place restore can succeed: the store must hold the data up to the restore target, and the keys
-//! must decrypt every file needed. The check runs as part of the safety backup that is taken before the restore.
+//! Checks that a restore over a running cluster can succeed: the store must hold the data up to the restore target, and
+//! the keys must decrypt every file needed. The operator takes a safety backup before such a restore, and that backup's
+//! pod runs this check.
 //!
-//! Invariants: a missing decryption key is reported even if the safety backup also failed, because the user may choose
-//! to skip that backup and restore anyway.
+//! Invariants: if the safety backup fails and a decryption key is also missing, the missing key is what gets reported.
+//! Otherwise the user might skip the failed backup and start a restore that cannot succeed.
 
 use std::sync::Arc;
 
@@ -16,8 +17,9 @@ use super::{
     packing::DecryptionKeys,
 };
 
-/// Checks that the restore planned after this backup (`job.leads_to` or `job.opens`) can find and decrypt its data.
-/// Passes through `outcome`, the result of the backup itself, if the check passes or no restore is planned.
+/// If a restore is planned after this backup, checks that the data for the restore exists and can be decrypted.
+/// `job.leads_to` or `job.opens` names the restore target. `outcome` is the result of the backup itself, and is
+/// returned unchanged unless the check fails.
 pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,

@@ -10,8 +10,9 @@ use crate::api::Keep;
 
 pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 
-/// Returns which of the backups taken at `times` to keep: the `rule.last` newest, plus the last backup of each of
-/// `rule.daily` days and `rule.weekly` weeks. These are the most recent UTC days and weeks that have a backup.
+/// Returns the times of the backups to keep. Keeps the `rule.last` newest backups. Also keeps one backup per day for
+/// the latest `rule.daily` days, and one per week for the latest `rule.weekly` weeks, always the last in that period.
+/// Days and weeks are in UTC, and those without a backup are not counted.
 #[must_use]
 pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));

@@ -22,8 +22,9 @@ pub(super) struct RestoreSelection {
     pub(super) log: Vec<Path>,
     /// The revision up to which to restore. `None` restores exactly the full backup.
     pub(super) to: Option<i64>,
-    /// The revision at which to compact the restored data. Set only when a restore test replays the change log: the
-    /// result is compared with a full backup, so both must be compacted at the same revision.
+    /// The revision at which to compact the restored data. Set only for a restore test that replays the change log.
+    /// That test compares the restored data with a full backup, so the data must be compacted at the same revision as
+    /// the backup was.
     pub(super) compact: Option<i64>,
     /// The time up to which the restored data will contain every acknowledged write.
     pub(super) time: Option<Timestamp>,

@@ -1,7 +1,7 @@
-//! Streams a member's snapshot into a file and verifies it.
+//! Streams a member's snapshot into a file, and verifies its checksum. etcd sends the checksum, a SHA-256 of the
+//! database, as the snapshot's last 32 bytes (`Snapshot` in etcd's `v3rpc/maintenance.go`).
 //!
-//! Invariants: a truncated snapshot or a checksum mismatch is an error. etcd appends the SHA-256 of the database as the
-//! last 32 bytes (`Snapshot` in its `v3rpc/maintenance.go`).
+//! Invariants: a truncated snapshot or a checksum mismatch is an error.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,18 +17,19 @@ use tracing::warn;
 
 use crate::tls::hex;
 
-/// Timeout for receiving more snapshot bytes. Empty messages do not reset it: a member that cannot read its disk sends
-/// them forever.
+/// How long a snapshot download may receive no bytes before it fails. Empty messages do not count as progress, because
+/// a member that cannot read its disk sends empty messages forever.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const CHECKSUM_BYTES: usize = 32;
-/// An etcd database's size is a multiple of this value. As in `etcdctl`, a remainder of 32 bytes reveals a checksum.
+/// The size of an etcd database is always a multiple of this value. If a file is 32 bytes longer than such a multiple,
+/// it ends with a checksum. `etcdctl` uses the same test.
 pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 
 /// The minimum part size of a multipart upload. A part is buffered in memory, so only huge files use larger parts.
 const MIN_PART_BYTES: u64 = 8 << 20;
-/// The maximum number of parts in one multipart upload. Stores allow at most 10,000, and some require
-/// equal-sized parts, so the part size is chosen before the upload starts.
+/// The maximum number of parts in one multipart upload; stores allow at most 10,000. Some stores also require parts of
+/// equal size. The part size is therefore computed up front, from the file size and this limit.
 const MAX_UPLOAD_PARTS: u64 = 9_000;
 const MAX_CONCURRENT_PARTS: usize = 3;
 
@@ -121,7 +122,8 @@ async fn receive_and_verify(
     check.finish()
 }
 
-/// Returns a writer with a part size suitable for a file of `size` bytes. The file appears only once it is complete.
+/// Returns a writer that uploads `file` in parts. `size` is the expected file size, and determines the part size. The
+/// file appears in the store only once the upload is complete.
 pub(super) fn multipart_writer(store: &Arc<dyn ObjectStore>, file: &Path, size: u64) -> BufWriter {
     let part = usize::try_from(upload_part_size(size)).unwrap_or(usize::MAX);
     BufWriter::with_capacity(Arc::clone(store), file.clone(), part)

@@ -1,4 +1,4 @@
-//! Downloads snapshots and change log files into the staging directory, and rewrites them into the snapshot to restore.
+//! Prepares the snapshot for a restore: downloads a backup and its change log to a temporary directory and merges them.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_repla
 /// The file name of a downloaded snapshot in the staging directory, before it is rewritten for the restore.
 pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 
-/// Magic bytes and names of the compression and archive formats that a restore rejects. It reads only zstd and `age`.
+/// Magic bytes and names of compression and archive formats that cannot be restored. Only zstd and `age` are supported.
 const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (b"\x1f\x8b", "gzip"),
@@ -73,8 +73,8 @@ pub(super) fn check_supported_format(header: &[u8], file: &Path) -> Result<(), F
     })
 }
 
-/// Downloads `from`, decrypts and decompresses it, and saves it as `name` in the staging directory. `verify` receives
-/// the outcome of checking the snapshot's checksum. If `verify` fails, the file is discarded.
+/// Downloads the file `from`, decrypts and decompresses it, and saves it as `name` in `staging`. Then checks the
+/// snapshot's checksum and passes the result to `verify`. If `verify` returns an error, the file is discarded.
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
     from: &Path,
@@ -103,7 +103,7 @@ pub(super) async fn download_to_staging<T>(
 }
 
 /// Builds the snapshot to restore by applying `edit` to the downloaded snapshot, then deletes the downloaded files. If
-/// `log` is set, it holds the snapshot's revision and the change log files whose later writes are added.
+/// `log` is `Some((revision, files))`, also adds the writes after `revision` from those change log files.
 pub(super) async fn rewrite_snapshot(
     staging: &Arc<dyn ObjectStore>,
     edit: RewriteOptions,

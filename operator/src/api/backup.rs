@@ -169,8 +169,8 @@ impl EtcdBackupStatus {
     }
 }
 
-/// The annotation that records when a completed EtcdBackup was requested. A copy of the object gets a new creation
-/// timestamp but keeps this annotation, so the copy still refers to the original backup in the store.
+/// The annotation that records when a completed EtcdBackup was requested. The request time identifies the backup in the
+/// store. A copy of the object has a new creation timestamp, so it needs this annotation to find the original backup.
 pub(crate) const REQUESTED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {

@@ -214,8 +214,8 @@ impl EtcdCluster {
     }
 }
 
-/// Identifies a version of a cluster's desired state. It changes when the cluster is edited, paused, resumed, deleted
-/// or recreated.
+/// Identifies a version of a cluster's desired state. The value changes when the EtcdCluster is edited, paused,
+/// resumed, deleted or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DesiredStateVersion {
     pub uid: Option<String>,

@@ -1,5 +1,5 @@
-//! Condition types, and the condition reasons that code depends on. Users alert on these values, so they must not
-//! change.
+//! The condition types, and those condition reasons that the operator's code checks for. These strings must not change,
+//! because users' alerts match on them.
 
 /// Condition type: a quorum of members responds, so the cluster serves clients.
 pub const AVAILABLE: &str = "Available";

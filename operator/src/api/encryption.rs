@@ -1,6 +1,6 @@
-//! Defines and validates `spec.backup.encryption`. Also detects specs that ask for encryption with a misspelled field.
+//! Defines and validates `spec.backup.encryption`. Also detects misspelled fields meant to turn on encryption.
 //!
-//! Invariants: messages never quote a configured key, because the user may have pasted a secret key.
+//! Invariants: error messages never quote a key, because the user may have pasted a secret key instead of a public one.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -75,8 +75,8 @@ pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, Inv
     }
 }
 
-/// Whether `text` contains an `age` secret key, either whole or redacted. A Kubernetes Secret's name that only looks
-/// similar, such as `age-secret-key-1`, does not count.
+/// Whether `text` contains an `age` secret key, or the placeholder that replaces a redacted key. False for the name of
+/// a Kubernetes Secret that merely resembles a key, such as `age-secret-key-1`.
 pub(crate) fn contains_age_secret_key(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
     let is_key = |rest: &str| rest.split('-').any(|part| part.len() > 40);

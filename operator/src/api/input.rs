@@ -1,8 +1,8 @@
-//! Lenient parsing of a spec, guided by its schema.
+//! Parses a spec leniently, using its schema as a guide.
 //!
 //! Unambiguous mistakes, such as `8GiB` or a field name in the wrong case, are corrected. Any other invalid value is
-//! dropped and recorded as an error with a suggested fix. The API server does not reject invalid values, because
-//! `kubectl apply --force` would then delete the object (see [`super::permissive_crd`]).
+//! dropped and recorded as an error with a suggested fix. Such values get this far because the API server is set up to
+//! accept them: if it rejected them, `kubectl apply --force` would delete the object (see [`super::permissive_crd`]).
 //!
 //! Invariants: parsing never fails, so one invalid object cannot break the listing of the others.
 
@@ -24,7 +24,7 @@ const SCALAR_SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
-/// Marks a schema field as a restore target, so that the parser does not mistake the field for a Kubernetes quantity.
+/// The schema `format` of a field that holds a revision or a time. Without it, the field would be parsed as a quantity.
 pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 
 pub(super) struct ParsedSpec {
@@ -274,8 +274,8 @@ impl SpecParser<'_> {
     }
 }
 
-/// Removes defaults that would override a field that the user wrote in the wrong case. For example, if the user writes
-/// `Size`, an older CRD makes the API server add a default `size` next to it. This function removes that `size`.
+/// Removes a default that the API server added because the user miscapitalized a field. For example, with an older CRD,
+/// `Size` gets a default `size` added next to it. That `size` must go, or it would override the user's value.
 fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {
@@ -289,8 +289,8 @@ fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> M
     written
 }
 
-/// Whether the object at `path` may be abbreviated to the single value `bare`, as in `storage: 8Gi`. False if `bare` is
-/// an array or `path` is `spec` itself.
+/// Whether the user may write the single value `bare` in place of the object at `path`, as in `storage: 8Gi`. An array
+/// is never accepted as such a shorthand, and `spec` itself has no shorthand.
 fn can_be_shorthand(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }

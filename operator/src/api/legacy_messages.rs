@@ -1,7 +1,7 @@
-//! Reads state from status messages that older operator builds wrote, before the status had fields for that state.
+//! Extracts state from the status messages of older operator builds, which had no status fields for that state.
 //!
-//! Each function is a fallback for a status that lacks the field. No other code matches on the operator's own messages.
-//! The strings here must stay as the older builds wrote them, even when a current message is reworded.
+//! The functions here are used only if the status lacks the newer field. No other code parses the operator's own
+//! messages. The strings here must match what the older builds wrote, so do not update them when rewording a message.
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 

@@ -56,8 +56,9 @@ pub enum InvalidWindow {
 /// The largest daylight saving shift of any time zone.
 const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// Limit on the number of start times examined to decide whether a maintenance window is open. In the worst case, a
-/// schedule fires every minute during the four hours around the current time (`MAX_DST_SHIFT` on each side).
+/// The maximum number of cron start times to examine when deciding whether a maintenance window is open. The search may
+/// have to cross four hours (`MAX_DST_SHIFT` before and after now). A schedule that fires every minute has 240 starts
+/// in that time.
 const MAX_CRON_OCCURRENCES: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -101,8 +101,8 @@ pub fn crds() -> [CustomResourceDefinition; 3] {
     [cluster_crd(), backup_crd(), user_crd()]
 }
 
-/// Adds the operator's annotations to `crd` and makes its schema permissive. The annotations stop Argo CD, Flux and
-/// Helm from pruning the CRD, which would delete every object of its kind.
+/// Adds the operator's annotations to `crd`, and removes most validation from its schema. The annotations stop Argo CD,
+/// Flux and Helm from deleting the CRD, because that would also delete every object of its kind.
 fn make_crd_installable(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let annotations = [
         (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),

@@ -1,7 +1,7 @@
 //! Defines `spec.networkPolicy`, which restricts connections to members.
 //!
-//! No NetworkPolicy is created by default. Policies are additive, so a new one could allow traffic that is blocked in
-//! the namespace today. The operator cannot tell whether the network plugin enforces policies.
+//! By default, the operator creates no NetworkPolicy, for two reasons. Policies are additive, so a new one could allow
+//! traffic that the namespace blocks today. And the operator cannot tell whether the network plugin enforces policies.
 
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use schemars::JsonSchema;

@@ -117,8 +117,8 @@ impl EtcdOptions {
         self.quota_backend_bytes.unwrap_or(2 << 30)
     }
 
-    /// Returns the options that are set, as key-value pairs for etcd's configuration file. Options whose key depends on
-    /// the etcd version are left to [`member_config`](crate::resources::member_config).
+    /// Returns the options that are set, as key-value pairs for etcd's configuration file. Omits the options whose key
+    /// differs between etcd versions; [`member_config`](crate::resources::member_config) adds those.
     #[must_use]
     pub fn config_entries(&self) -> Vec<(&'static str, String)> {
         let number = |value: Option<i64>| value.map(|value| value.to_string());

@@ -1,9 +1,10 @@
 //! Removes most validation from the installed CRDs. The operator validates specs itself ([`super::input`]).
 //!
-//! The reason: if an update is rejected, `kubectl apply --force` and Flux with `force` delete the object and all it
-//! owns. The API server therefore rejects an EtcdCluster `spec` in only two cases: `size` is not an integer (the scale
-//! subresource needs one), or a scalar replaces a group of fields. An EtcdBackup or EtcdUser is rejected if the
-//! previous operator release could not parse it; see [`enforced_schema_keywords`].
+//! Validation by the API server is dangerous: if it rejects an update, `kubectl apply --force` and Flux with `force`
+//! delete the object and everything that the object owns. So the API server rejects an EtcdCluster `spec` in only two
+//! cases: `size` is not an integer (the scale subresource needs one), or a scalar is given where an object is expected.
+//! An EtcdBackup or EtcdUser is rejected if the previous operator release could not parse it; see
+//! [`enforced_schema_keywords`].
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
@@ -37,8 +38,9 @@ const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Returns the schema validation keywords that the installed CRD of `kind` keeps. They make an operator rollback safe:
-/// older releases cannot list a kind at all if one object is malformed, for example with `clusterRef: demo`.
+/// Returns the schema validation keywords that the installed CRD of `kind` still enforces. They keep out malformed
+/// objects, such as one with `clusterRef: demo`. This makes it safe to roll the operator back: one malformed object
+/// would stop an older release from listing any object of that kind.
 fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
@@ -137,8 +139,8 @@ fn relax_schema(schema: &mut Value, retained: &[&str]) {
     }
 }
 
-/// Removes all defaults from `schema`, recursively. Otherwise, if a user wrote `Size: 100Gi` in the wrong case, the API
-/// server would add a conflicting `size: 1Gi`. The operator applies the defaults itself when it parses the spec.
+/// Removes all defaults from `schema`, recursively. The operator applies them itself when it parses the spec. If the
+/// CRD had defaults and a user wrote `Size: 100Gi` by mistake, the API server would add a conflicting `size: 1Gi`.
 fn strip_defaults(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else { return };
     schema.remove("default");
@@ -146,8 +148,9 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a hint such as "A number." to a field's description. `loses_type` means that `type` will be removed from the
-/// schema, so `kubectl explain` shows only `<Object>`. A field without a description gets the hint only in that case.
+/// Appends a type hint, such as "A number.", to a field's description. Set `loses_type` if the schema's `type` will be
+/// removed, after which `kubectl explain` shows only `<Object>`. If the field has no description, the hint becomes its
+/// description, but only when `loses_type` is set.
 fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

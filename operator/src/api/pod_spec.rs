@@ -193,7 +193,8 @@ fn resolve_data_volume_alias(spec: &mut Value, data_volume: &str) {
     }
 }
 
-/// Removes empty strings and the `false` values that the API server drops, so that stored and desired specs can match.
+/// Removes the empty strings and `false` values that the API server omits when it stores a pod spec. Otherwise the
+/// desired spec would never equal the stored one.
 fn strip_zero_values(value: &mut Value) {
     const FIELDS_OMITTED_WHEN_FALSE: [&str; 7] =
         ["hostIPC", "hostNetwork", "hostPID", "readOnly", "stdin", "stdinOnce", "tty"];

@@ -12,7 +12,8 @@ use super::{
     google_audiences, parse_recipients,
 };
 
-/// The annotation that the operator sets to stop Argo CD from deleting PVCs. It is rejected in `spec.storage.metadata`.
+/// The annotation that stops Argo CD from deleting PVCs. The operator sets this annotation itself, so validation
+/// rejects it in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
 pub(super) type ValidationErrors = Vec<String>;

@@ -18,8 +18,8 @@ impl SpecError {
         messages.into_iter().map(|message| Self { path: path.to_owned(), message }).collect()
     }
 
-    /// Whether the faulty field may affect where backups are stored or how long they are kept. True for every path that
-    /// starts with `spec.backup`, including unknown fields such as `spec.backupPolicy`.
+    /// Whether this error is in a field that may decide where backups are stored or how long they are kept. True if the
+    /// field's path starts with the text `spec.backup`, so an unknown field such as `spec.backupPolicy` also counts.
     pub(crate) fn affects_backups(&self) -> bool {
         self.path.starts_with("spec.backup")
     }

@@ -261,7 +261,7 @@ impl Store {
     }
 }
 
-/// The environment variable that sets the proxy through which a pod reaches the backup store. Overrides other proxies.
+/// The environment variable that holds the proxy URL for the backup store. It overrides all other proxy variables.
 pub const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
 
 /// The key of the CA bundle in a store's Secret. Agents mount it as a file, because a corporate bundle can be too large
@@ -290,7 +290,8 @@ const fn secret_key_mapping(
     SecretKeyMapping { key, variable, optional }
 }
 
-/// Passes the Secret's optional `HTTPS_PROXY` key to the backup pod. A Secret is used as the URL may hold a password.
+/// Passes the optional `HTTPS_PROXY` key of the store's Secret to the backup pod. The proxy URL is kept in the Secret
+/// because it may contain a password.
 const PROXY_CREDENTIAL: SecretKeyMapping =
     secret_key_mapping("HTTPS_PROXY", STORE_PROXY_ENV_VAR, true);
 

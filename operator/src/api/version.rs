@@ -30,8 +30,8 @@ const WATCH_MEMORY_BUG_VERSIONS: (EtcdVersion, EtcdVersion) =
     (EtcdVersion { major: 3, minor: 6, patch: 5 }, EtcdVersion { major: 3, minor: 6, patch: 8 });
 
 /// The supported minor releases. Sources: etcd's changelogs and its guides "Upgrade etcd from 3.5 to 3.6" and "from 3.6
-/// to 3.7". After an upgrade to 3.6 from 3.5.25 or older, removed members can reappear and voters can become learners
-/// (etcd issues 20967, 19557).
+/// to 3.7". An upgrade to 3.6 must start from 3.5.26 or later. Otherwise removed members can reappear and voters can
+/// become learners (etcd issues 20967, 19557).
 static MINOR_RELEASES: [MinorRelease; 3] = [
     MinorRelease {
         minor: 5,
@@ -179,8 +179,8 @@ pub struct BackupVersionTooNewError {
 }
 
 impl EtcdVersion {
-    /// Checks that this etcd version can restore a backup created by etcd version `made`: the backup must not come from
-    /// a later minor release. Passes if `made` cannot be parsed, which leaves the decision to etcd.
+    /// Checks that this etcd version can restore a backup that was created by etcd version `made`. Fails if `made` is a
+    /// later minor release. If `made` cannot be parsed, the check passes, and etcd itself decides during the restore.
     pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupVersionTooNewError> {
         let too_new = made.parse::<Self>().ok().filter(|made| made.is_later_minor_than(self));
         too_new.map_or(Ok(()), |made| Err(BackupVersionTooNewError { made, reader: self }))

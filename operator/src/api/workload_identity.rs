@@ -8,8 +8,8 @@ pub(crate) struct TokenAudiences {
     pub(crate) of_exchange: String,
 }
 
-/// Returns the token audiences needed to authenticate to Google through `provider`, or `None` if it is malformed.
-/// `provider` is the resource name or URL of either a workload identity provider or a GKE cluster. A GKE cluster acts
+/// Returns the token audiences needed to authenticate to Google, or `None` if `provider` is malformed. `provider` is
+/// the resource name or URL of a workload identity provider. It may also name a GKE cluster, because a GKE cluster acts
 /// as a provider in its project's workload identity pool.
 pub(crate) fn google_audiences(provider: &str) -> Option<TokenAudiences> {
     let provider = provider.trim();

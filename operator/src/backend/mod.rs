@@ -1,6 +1,6 @@
 //! The operator's external dependencies (Kubernetes, etcd and the wall clock) and their production implementations.
 //!
-//! Invariants: the operator reaches the outside world only through these and tokio's clock.
+//! Invariants: apart from tokio's clock, these dependencies are the operator's only access to the outside world.
 
 pub mod http_get;
 
@@ -37,9 +37,9 @@ pub trait Dial: Send + Sync {
         Box::pin(std::future::ready(Err(unable)))
     }
 
-    /// Sends an HTTP GET to `host:port` and returns the body. The operator uses it to read a member's metrics, which
-    /// are available even when the client port is not. The default implementation always fails, so the operator then
-    /// treats a member whose client port is down as unresponsive.
+    /// Sends an HTTP GET to `host:port` and returns the body. The operator uses this method to read a member's metrics,
+    /// which shows that the member is alive even if its client port is down. The default implementation always fails.
+    /// With that default, a member whose client port is down counts as unresponsive.
     fn page(
         &self,
         host: &str,

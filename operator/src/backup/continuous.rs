@@ -1,7 +1,7 @@
-//! Computes the status of continuous backup and its part of the `BackedUp` condition.
+//! Computes the status of continuous backup, and its effect on the `BackedUp` condition.
 //!
 //! Invariants: a long stall of the pod that archives writes is reported as a problem, but a restart of that pod is not.
-//! If some writes were never archived, point-in-time recovery starts at the full backup taken after those writes.
+//! If the archive has a gap, the reported range for point-in-time recovery starts at a full backup after the gap.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -11,7 +11,8 @@ use crate::{
     observe::{BackupsView, ContinuousBackupView, LogArchiverPodView},
 };
 
-/// How long continuous backup may stall before it is reported. Raised to twice the upload interval if that is longer.
+/// The minimum time for which continuous backup must stall before the stall is reported. The actual limit is this value
+/// or twice the upload interval, whichever is longer.
 const MIN_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 fn stall_timeout(backups: &BackupsView) -> SignedDuration {
@@ -19,8 +20,9 @@ fn stall_timeout(backups: &BackupsView) -> SignedDuration {
     MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
-/// Returns the `BackedUp` condition as far as it depends on continuous backup: false if archiving has fallen behind,
-/// true if point-in-time recovery is available. Returns `None` if continuous backup is disabled or still starting.
+/// Returns the status, reason and message that continuous backup contributes to the `BackedUp` condition. The status is
+/// false if the archiving of writes has fallen behind, and true if point-in-time recovery is available. Returns `None`
+/// if continuous backup is disabled or still starting.
 pub(super) fn continuous_backup_condition(
     backups: &BackupsView,
     now: Timestamp,

@@ -1,7 +1,7 @@
-//! Detects EtcdBackup objects that are copies, made by hand or by restoring a namespace. A copy starts no new backup.
+//! Detects EtcdBackup objects that were copied by hand or by a namespace restore. Such a copy starts no backup.
 //!
-//! A copy is recognized by a name, annotation or label that points to another cluster or to a time before this cluster
-//! existed. This module does not check that the original backup is still in the store.
+//! An object counts as a copy if its name, annotations or labels show that it was made for another cluster, or before
+//! the current cluster existed. This module does not check that the original backup is still in the store.
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
@@ -15,10 +15,11 @@ use crate::{
 /// The label that Velero puts on every object that it restores.
 const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
-/// Margin added to a time parsed from a backup's name, because the name may use a local time up to 12 hours behind UTC.
+/// Margin added to a time parsed from a backup's name. That time may be local, and so up to 12 hours behind UTC.
 const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
-/// Whether `backup` was copied from an earlier cluster, not requested for `cluster` (whose etcd ID is `cluster_id`).
+/// Whether `backup` is a copy of an earlier cluster's EtcdBackup, as opposed to a request to back up `cluster`.
+/// `cluster_id` is the etcd cluster ID of `cluster`.
 pub(crate) fn is_copy_from_earlier_cluster(
     backup: &EtcdBackup,
     cluster: &EtcdCluster,

@@ -1,7 +1,7 @@
 //! Plans drills. A drill is a scheduled test that restores the latest backup into a temporary cluster and verifies it.
 //!
-//! Invariants: only one drill runs at a time. The temporary cluster is deleted only after the result is saved in the
-//! status. If several scheduled times were missed, only one drill runs to catch up.
+//! Invariants: only one drill runs at a time. The drill's result is saved in the status before its temporary cluster is
+//! deleted. If several scheduled times were missed, only one drill runs to catch up.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,9 +12,9 @@ use crate::{
     observe::{BackupsView, DrillCluster},
 };
 
-/// Errors do not fail a restore test (drill) during this initial period, because the store may be down only briefly.
+/// How long after its start a restore test (drill) tolerates errors, in case the backup store is only briefly down.
 const DRILL_ERROR_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(15);
-/// The time limit for a whole restore test (drill). It is long enough for the download pod to reach its own deadline.
+/// The time limit for a whole restore test (drill). Chosen so that the pod that downloads the backup times out first.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1)
 /// The status, reason and message of the `BackedUp` condition.
 type BackedUpCondition = (bool, &'static str, String);
 
-/// Returns when a backup taken at `last` becomes too old for the `BackedUp` condition, or `None` if there is no limit.
+/// Returns the time at which the backup taken at `last` gets so old that `BackedUp` turns false, or `None` if never.
 fn backup_stale_time(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.

@@ -1,7 +1,7 @@
-//! Backup decisions: attempts of an EtcdBackup, backup and drill schedules, and the `BackedUp` condition.
+//! Decides each EtcdBackup's next step, when backups and restore tests (drills) are due, and what `BackedUp` reports.
 //!
-//! Invariants: everything here is a pure function of the observed state and the time; persistent state lives in the
-//! status. If several scheduled times were missed, only one backup or drill runs.
+//! Invariants: everything here is a pure function of the observed state and the time. State that must persist is kept
+//! in the status. If several scheduled times were missed, only one backup or drill runs to catch up.
 
 mod attempt;
 mod continuous;

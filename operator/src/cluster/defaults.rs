@@ -1,7 +1,7 @@
 //! Defaults for the etcd options that a spec omits: compaction, quota, snapshot count and hash checks.
 //!
-//! Invariants: a cluster keeps the defaults that it was created with. Newer defaults could harm it: compaction discards
-//! history for good, and a quota below the database's size blocks writes.
+//! Invariants: a cluster keeps the defaults that it was created with, because a later release's defaults could harm it.
+//! Turning on compaction would discard history for good, and a quota below the database's size would block writes.
 
 use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_bytes, version::MAX_LEARNERS};
 
@@ -15,15 +15,15 @@ pub enum EtcdOptionDefaults {
     Lasting,
     /// The same defaults as `Lasting`, plus a limit of 10,000 kept revisions if the compaction mode is `revision`.
     Bounded,
-    /// etcd's own defaults, for a cluster that joined an external etcd cluster. All members must have the same limit on
-    /// learners, or they could disagree on the member list.
+    /// etcd's own defaults, for a cluster that joined an external etcd cluster. The operator does not raise the limit
+    /// on learners here, because members with different limits could disagree on the member list.
     Joined,
 }
 
-/// Default retention for periodic compaction: the first example in etcd's documentation ("Maintenance", auto
-/// compaction).
+/// The default retention for periodic compaction. The value comes from the first auto compaction example on the
+/// "Maintenance" page of etcd's documentation.
 const DEFAULT_COMPACTION_PERIOD: &str = "1h";
-/// The number of revisions that compaction by revision keeps by default. If unset, etcd keeps all history in that mode.
+/// The default retention when the compaction mode is `revision`. Without a retention, etcd would keep all history.
 const DEFAULT_RETAINED_REVISIONS: &str = "10000";
 /// Default `snapshot-count`, as in etcd 3.6. With etcd 3.5's default of 100,000, the WAL outgrows small volumes.
 const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
@@ -103,8 +103,8 @@ pub(crate) fn required_volume_bytes(database: i64) -> i128 {
     WAL_RESERVED_BYTES + 2 * i128::from(database)
 }
 
-/// Returns the largest quota that leaves room for a second copy of the database, which defragmentation and incoming
-/// snapshots write next to the first.
+/// Returns the default backend quota for a volume of `volume` bytes: half of the space available to the database. The
+/// other half is for the second copy that etcd writes when it defragments or receives a snapshot.
 fn default_backend_quota_bytes(volume: i128) -> i64 {
     let quota = (database_capacity_bytes(volume) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
     i64::try_from(quota).unwrap_or(i64::MAX)

@@ -120,11 +120,12 @@ pub struct RestoreSource {
     pub replaces: Option<String>,
     /// `true` if no backup holds the current data, which this restore is about to replace.
     pub unsaved: bool,
-    /// A directory that an earlier in-place restore left on the first member's volume. Set only if its data was backed
-    /// up, so that the directory can be deleted.
+    /// A directory on the first member's volume that still holds the data from before an earlier restore. This restore
+    /// may delete the directory, so the field is set only if that data has been backed up.
     pub backed_up: Option<String>,
-    /// Whether the restored cluster keeps the backup's revision numbers, so that a restore test can compare hashes. If
-    /// not, it starts at a higher revision, so that clients that saw later revisions notice the restore.
+    /// Whether the restored cluster keeps the backup's revision numbers. A restore test needs this to compare hashes.
+    /// If false, the cluster jumps to a higher revision, so that clients that have seen revisions newer than the backup
+    /// notice the restore.
     pub exact: bool,
     /// Whether to test continuous backup: restores the backup before `backup`, then replays the archived writes.
     pub through_log: bool,

@@ -1,10 +1,11 @@
 //! Derives a cluster's object names, URLs and etcd IDs.
 //!
-//! Invariants: all values are pure functions of [`ClusterIdentity`], which includes the UID, so a recreated cluster
-//! shares no token, ID or data directory with its predecessor.
+//! Invariants: all values are pure functions of [`ClusterIdentity`], which includes the EtcdCluster's UID. A recreated
+//! cluster has a new UID, so it shares no token, ID or data directory with its predecessor.
 //!
-//! IDs follow etcd's rules (`server/etcdserver/api/membership`): a member ID is the first eight bytes of the SHA-1 of
-//! its sorted peer URLs and the cluster token; a cluster ID is the same hash of the initial members' sorted IDs.
+//! IDs are computed as in etcd (`server/etcdserver/api/membership`), from the first eight bytes of a SHA-1 hash. A
+//! member ID hashes the member's sorted peer URLs and the cluster token. A cluster ID hashes the sorted IDs of the
+//! initial members.
 
 use std::collections::BTreeMap;
 
@@ -27,20 +28,21 @@ pub const DEFAULT_DOMAIN: &str = "cluster.local";
 /// member.
 pub const RECOVER_QUORUM_ANNOTATION: &str = "etcd.etcd.io/recover-quorum";
 
-/// EtcdCluster annotation that approves bootstrapping an empty cluster although PVCs of an earlier cluster with the
-/// same name exist. The value is the earlier cluster's UID.
+/// EtcdCluster annotation with which the user lets a new cluster start empty, even though an earlier cluster with the
+/// same name left PVCs behind. The value is the earlier cluster's UID.
 pub const START_EMPTY_ANNOTATION: &str = "etcd.etcd.io/start-empty";
 
-/// EtcdCluster annotation that approves adopting the PVCs of an earlier cluster with the same name. The value is the
-/// earlier cluster's UID. Only effective before bootstrap.
+/// EtcdCluster annotation with which the user lets a new cluster adopt the PVCs of an earlier cluster that had the same
+/// name. The value is the earlier cluster's UID. The annotation is ignored once the new cluster has bootstrapped.
 pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 
-/// EtcdCluster annotation that requests restoring a backup over the running cluster. The value names the etcd cluster
-/// ID to replace and the EtcdBackup to restore.
+/// EtcdCluster annotation with which the user asks to replace a running cluster's data with a backup. The value has two
+/// parts: the cluster's current etcd cluster ID, and the name of the EtcdBackup to restore.
 pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
-/// EtcdCluster annotation that approves removing external members. The value holds the member IDs and the first segment
-/// of the EtcdCluster's UID. The UID is needed because two clusters can have the same member IDs.
+/// EtcdCluster annotation with which the user approves removing members that the operator does not manage. The value
+/// holds their member IDs. Two clusters can have the same member IDs, so the value also holds the first segment of the
+/// EtcdCluster's UID.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
 /// EtcdCluster annotation with a timestamp. For one day from that time, maintenance does not wait for a window.
@@ -49,7 +51,7 @@ pub const MAINTENANCE_ANNOTATION: &str = "etcd.etcd.io/maintenance-approved-at";
 /// Pod annotation that requests a restart of the member as soon as the cluster can tolerate it.
 pub const RESTART_ANNOTATION: &str = "etcd.etcd.io/restart";
 
-/// Annotation that marks an EtcdCluster as a drill (restore test). The value is the name of the EtcdBackup under test.
+/// Annotation that marks the temporary EtcdCluster of a restore test (drill). The value names the EtcdBackup tested.
 pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 
 pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
@@ -97,8 +99,9 @@ impl ClusterIdentity {
         (ordinal.to_string() == digits).then_some(ordinal)
     }
 
-    /// Returns the name to show for a member that the operator does not manage. Falls back to `id` in hexadecimal if
-    /// `name` is empty, clashes with a managed member, or could inject a command (control or shell characters).
+    /// Returns the name to show for a member that the operator does not manage: `name`, or else `id` in hexadecimal.
+    /// The ID is used if `name` is empty, looks like a managed member's name, or contains control or shell characters.
+    /// Such characters could inject a command.
     #[must_use]
     pub fn external_member_name(&self, id: u64, name: &str) -> String {
         let is_taken =
@@ -107,8 +110,8 @@ impl ClusterIdentity {
         if name.is_empty() || is_taken || is_unsafe { format!("{id:x}") } else { name.to_owned() }
     }
 
-    /// Returns the temporary etcd name of a member that runs with `force-new-cluster`. `recovery` is the sequence
-    /// number of the quorum recovery.
+    /// Returns the temporary etcd name that a member uses while it recovers a lost quorum with `force-new-cluster`.
+    /// `recovery` numbers the cluster's quorum recoveries, so that each one uses a different name.
     #[must_use]
     pub fn recovery_member_name(&self, ordinal: u32, recovery: u32) -> String {
         format!("{}.recovery-{recovery}", self.member_name(ordinal))
@@ -303,8 +306,9 @@ impl ClusterIdentity {
         compute_etcd_cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
-    /// Whether `member` and `cluster` are the IDs that etcd assigns when member 0 bootstraps a one-member cluster.
-    /// Tries peer URLs with and without TLS, because a member keeps its ID when its peer URL changes.
+    /// Whether the member ID `member` and the cluster ID `cluster` show that member 0 bootstrapped a one-member
+    /// cluster. etcd derives both IDs from the peer URL at bootstrap. TLS may have been switched on or off since then,
+    /// so the IDs are computed for both forms of the URL.
     #[must_use]
     pub fn is_single_member_bootstrap(&self, member: u64, cluster: u64) -> bool {
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
@@ -312,8 +316,9 @@ impl ClusterIdentity {
             && [false, true].map(first).contains(&member)
     }
 
-    /// Returns etcd's `initial-cluster-token` for a restore of `backup`. For an in-place restore, the token includes
-    /// `backup` and the old cluster ID (`replaces`), so that each restore gets new IDs and data directories.
+    /// Returns etcd's `initial-cluster-token` for a restore of `backup`. `replaces` is the old etcd cluster ID if the
+    /// restore overwrites a running cluster. The token then includes `replaces` and `backup`, so that each restore gets
+    /// new IDs and data directories.
     #[must_use]
     pub fn restore_cluster_token(&self, backup: &str, replaces: Option<&String>) -> String {
         match replaces {
@@ -334,8 +339,8 @@ impl ClusterIdentity {
     }
 }
 
-/// Returns the DNS domain found in `status.endpoints`, or `None` before bootstrap. Members keep the DNS names that they
-/// started with, so this domain overrides the one that the operator is configured with.
+/// Returns the DNS domain that the members use, read from `status.endpoints`, or `None` before bootstrap. Members keep
+/// their original DNS names, so the operator must prefer this domain to the one in its own configuration.
 #[must_use]
 pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
     let status = cluster.status.as_ref()?;

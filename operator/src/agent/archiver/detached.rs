@@ -1,8 +1,9 @@
-//! Handles a detached change log: a log that cannot be restored yet, because no full backup reaches its start.
+//! Handles a detached change log: a log that cannot be restored yet, because writes are missing between the last full
+//! backup and the start of the log.
 //!
 //! The log normally starts at a full backup's revision. On a busy cluster, that revision may be compacted or far behind
-//! by the time the backup is uploaded. The archiver then starts a detached log at the current revision, and requests
-//! another backup. The log keeps growing meanwhile, so it continues from that backup however slow the upload is.
+//! by the time the backup is uploaded. The archiver then starts a detached log at the current revision, and requests a
+//! second backup. The log is already running when the second snapshot is taken, so even a slow upload leaves no gap.
 //!
 //! To request the backup, the archiver uploads an empty log file and exits with `EXIT_NEEDS_BACKUP`. When the restarted
 //! archiver finds the empty file, it knows that the request was already made.
@@ -19,8 +20,9 @@ use super::{
     position::{ResumeSource, newest_backup_revision},
 };
 
-/// How long the archiver waits for a requested full backup before exiting to request it again. A request is lost if the
-/// pod is deleted. The kubelet restarts a container without back-off only if it has run for over ten minutes.
+/// How long the archiver waits for a requested full backup before it asks again. The archiver asks by exiting, and that
+/// request is lost if its pod is deleted. The interval is over ten minutes because the kubelet delays the restart of a
+/// container that exits sooner.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 #[derive(Clone, Copy)]
@@ -31,8 +33,9 @@ pub(super) struct LogAwaitingBackup {
 }
 
 impl LogAwaitingBackup {
-    /// Returns the state of a resumed log that still lacks a full backup, or `None` if `origin` is not such a log. If
-    /// the backup has not been requested yet, fails instead, because the archiver requests a backup by exiting.
+    /// Returns `Some` if `origin` is a change log that is still waiting for a full backup, and `None` otherwise. If
+    /// that backup has not been requested yet, returns an error instead. The error makes the archiver exit, which is
+    /// how it asks the operator for a backup.
     pub(super) async fn from_resume_source(
         origin: ResumeSource,
         writer: &mut LogWriter,
@@ -46,8 +49,9 @@ impl LogAwaitingBackup {
         Ok(Some(detached))
     }
 
-    /// Whether the store now has a full backup that makes this log restorable. If none arrives within
-    /// [`BACKUP_REQUEST_INTERVAL`], fails so that the archiver exits and asks again. `writer` must be empty.
+    /// Whether the store now has the full backup that this log needs in order to be restorable. `writer` must hold no
+    /// buffered writes. After [`BACKUP_REQUEST_INTERVAL`] without such a backup, returns an error. The error makes the
+    /// archiver exit, which requests the backup again.
     pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,

@@ -1,6 +1,6 @@
 //! The log archiver's `/readyz` and `/metrics` endpoints.
 //!
-//! The archiver is ready if the store was up to date within the last three upload intervals.
+//! The archiver is ready if, at some point in the last three upload intervals, the store held all of etcd's writes.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},

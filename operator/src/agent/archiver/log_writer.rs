@@ -141,8 +141,8 @@ impl LogWriter {
         readable.map_err(|why| ArchiverError::NoBackup(format!("the latest backup {why}")))
     }
 
-    /// Appends `revisions` to the current log file, and uploads the file whenever it is full. An error loses no
-    /// revisions, because the archiver restarts its watch from the last appended revision.
+    /// Appends `revisions` to the current log file, and uploads the file whenever it is full. If this call fails,
+    /// nothing is lost: the archiver restarts its watch at the last appended revision and receives the rest again.
     pub(super) async fn append_revisions(
         &mut self,
         member: &MemberClient,
@@ -152,8 +152,8 @@ impl LogWriter {
         Ok(self.append_with_leases(revisions, &ttls).await?)
     }
 
-    /// Appends `revisions`, each after the TTLs of its leases. A restore may start at any file, so a file that begins
-    /// in the middle of `revisions` repeats the TTLs that it needs.
+    /// Appends `revisions` to the log. Before each revision, records the TTL of each lease that it uses, unless the
+    /// current file already has that TTL. Every file needs its own TTLs, because a restore may start at any file.
     async fn append_with_leases(
         &mut self,
         revisions: Vec<RevisionWrites>,

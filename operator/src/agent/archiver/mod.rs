@@ -1,8 +1,8 @@
 //! The log archiver: watches a cluster and uploads every write to the backup store within seconds.
 //!
 //! Invariants: the archiver keeps no local state, so it can be killed at any time, and two archivers can run at once.
-//! It reports the store as up to date only after a linearizable read shows that no write was missed. If the log cannot
-//! continue without a new full backup, the archiver exits with an error that requests the backup.
+//! Before it reports the store as up to date, it confirms with a linearizable read that it missed no write. When the
+//! archiver needs a new full backup to continue, it exits with an exit code that asks the operator for one.
 
 mod detached;
 mod error;
@@ -41,12 +41,13 @@ const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// At startup, how long uploads wait for expired log files to be deleted, in case the backup volume is full.
 const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
-/// The archiver does not resume a log that is more than this many revisions behind. Catching up would block the
-/// member's writes while it loads all missed revisions into memory: 45,000 revisions of 1 KB took 400 MB.
+/// The archiver resumes a change log only if it is at most this many revisions behind the cluster. To let the archiver
+/// catch up, a member loads all missed revisions into memory, and blocks writes meanwhile. For example, 45,000
+/// revisions of 1 KB took 400 MB.
 const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
 
-/// After this many consecutive failed connections, the archiver assumes that the cluster is down, and reports the
-/// store's highest restorable revision as a metric. The restart of a single member stays below this count.
+/// After this many failed connections in a row, the archiver assumes that the cluster is down. It then publishes the
+/// highest restorable revision as a metric. Restarting a single member causes fewer failures than this.
 const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
@@ -195,8 +196,9 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection. At [`OUTAGE_FAILURE_THRESHOLD`] failures, sets a metric to the store's highest
-    /// restorable revision. The metric tells the operator whether the store or a surviving member has newer data.
+    /// Counts a failed connection. When the count reaches [`OUTAGE_FAILURE_THRESHOLD`], publishes the highest revision
+    /// that can be restored from the store as a metric. The operator compares that revision with the surviving members'
+    /// revisions, to find out which has the newest data.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
         if self.failures == OUTAGE_FAILURE_THRESHOLD {
@@ -239,8 +241,8 @@ impl LogArchiver<'_> {
         Ok(writer)
     }
 
-    /// Starts a new change log at the cluster's current revision, which leaves a gap after the old log. The new log
-    /// cannot be restored until the operator has taken another full backup.
+    /// Abandons the old change log and starts a new one at the cluster's current revision. The writes in between are
+    /// not archived, so the new log cannot be restored until the operator has taken another full backup.
     async fn start_log_awaiting_backup(
         &self,
         member: &MemberClient,

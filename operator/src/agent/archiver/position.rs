@@ -31,7 +31,7 @@ pub(super) struct ResumePosition {
     pub(super) origin: ResumeSource,
 }
 
-/// Whether the log archiver resumes from a full backup, from a restorable change log or from a log that lacks a backup.
+/// What the log archiver resumes from: a full backup, a restorable change log, or a log that still needs a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ResumeSource {
     /// The archiver resumes from the revision of a full backup.
@@ -55,8 +55,9 @@ impl ResumePosition {
 
 /// Returns where the archiver resumes, or `None` if the store has no full backup and no change log for `history`.
 ///
-/// Resumes at the end of the log, even if a newer full backup exists, unless `can_continue` rejects the log's last
-/// revision. The log then has no gap, so pruning the newer backup later leaves every revision restorable.
+/// Prefers the end of the log to a newer full backup. Skipping ahead to the backup would leave a gap in the log, and
+/// the revisions after the gap could not be restored once that backup is pruned. The newer backup is used if
+/// `can_continue` returns false for the log's last revision.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,
@@ -96,7 +97,7 @@ pub(super) async fn find_resume_position(
     }
 }
 
-/// Returns the highest revision that is missing before or between the log files in `spans`, or 0 if none is missing.
+/// Returns the highest revision that the log files in `spans` skip, or 0 if they run without a gap from revision 1.
 fn last_missing_revision(mut spans: Vec<LogFileRange>) -> i64 {
     spans.sort_unstable();
     let (mut start, mut end) = (0, 0);

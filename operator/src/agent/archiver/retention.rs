@@ -1,7 +1,7 @@
 //! Deletes change log files that are too old to be needed for point-in-time recovery.
 //!
-//! Invariants: a denied deletion is only logged. Other clusters' files are never touched. Full backups are deleted by
-//! the `prune` module instead, which keeps the backup that the oldest restorable time depends on.
+//! Invariants: a failed deletion is logged and is not an error. Other clusters' files are never touched. Neither are
+//! full backups: the `prune` module deletes those, and keeps the one that the remaining log is replayed onto.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,8 +22,9 @@ use crate::agent::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the change log files that are not needed to restore to any time in the last `job.log_hours` hours. That
-/// includes the whole log from before a restore or quorum recovery, once its last file is older than that.
+/// Deletes old change log files, but keeps enough to restore to any time in the last `job.log_hours` hours. A restore
+/// or quorum recovery starts a new log. The previous log is deleted entirely once its last file is more than
+/// `job.log_hours` hours old.
 pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,

@@ -27,8 +27,8 @@ pub(super) struct RevisionWatch {
 impl RevisionWatch {
     /// Watches all keys, starting at revision `from`. If `in_fragments` is true, etcd splits large responses.
     ///
-    /// Use fragments only as a last resort: etcd needs time quadratic in the number of events to build one
-    /// (`sendFragments` in etcd's `v3rpc/watch.go`). A delete of 100,000 keys takes over a minute.
+    /// Set `in_fragments` only as a last resort. The time that etcd needs to split a response is quadratic in the
+    /// number of events (`sendFragments` in `v3rpc/watch.go`): over a minute for a delete of 100,000 keys.
     pub(super) async fn open(
         client: &Client,
         from: i64,

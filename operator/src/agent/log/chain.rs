@@ -14,8 +14,8 @@ pub(in super::super) struct LogChain {
     pub(in super::super) last: i64,
 }
 
-/// Selects the log files to replay from revision `after + 1` to revision `to`. Stops early if a revision is missing.
-/// `files` must be sorted by first revision.
+/// Selects the log files that replay revisions `after + 1` through `to`. If a revision is missing from `files`, the
+/// returned chain ends just before that revision. `files` must be sorted by their first revision.
 pub(in super::super) fn build_log_chain(
     files: &[LogFileRangeAndPath],
     after: i64,

@@ -1,7 +1,8 @@
-//! A hash of the last revision in an encrypted log file, stored in the name: `FIRST-LAST-UNTIL-HASH.jsonl.zst.age`. The
-//! archiver has no decryption key, so on restart it uses the hash to check that the cluster still matches the log.
+//! A hash of the last revision in an encrypted log file. The hash is part of the file name:
+//! `FIRST-LAST-UNTIL-HASH.jsonl.zst.age`. After a restart, the archiver must check that the cluster still matches the
+//! log. It cannot decrypt the log, so it compares this hash instead.
 //!
-//! Invariants: keys and values are never hashed. Otherwise anyone who can list the store could verify guesses of them.
+//! Invariants: the hash omits the contents of keys and values. Otherwise, a file name would let anyone test guesses.
 
 use object_store::path::Path;
 use sha2::{Digest, Sha256};
@@ -9,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::LOG_FILE_SUFFIX;
 use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::WriteEvent};
 
-/// A hash that identifies the puts of one revision. It covers their metadata and the lengths of their keys and values.
+/// A hash that identifies the puts of one revision. It covers each put's metadata, key length and value length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct RevisionFingerprint(u32);
 

@@ -1,10 +1,10 @@
 //! The change log: every write since a full backup, stored in small files for point-in-time recovery.
 //!
-//! Files are named `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`; see [`RevisionFingerprint`] for
-//! encrypted files.
+//! Files are named `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`. HISTORY is a [`HistoryId`], FIRST and
+//! LAST are revisions, and UNTIL is a time. The name of an encrypted file also has a [`RevisionFingerprint`].
 //!
-//! Invariants: each file is written once, atomically, and is self-contained. It has every revision from FIRST to LAST,
-//! and no later revision was acknowledged before UNTIL. A listing therefore shows which revisions are stored.
+//! Invariants: each file is written once, atomically, and is self-contained. It has every revision from FIRST to LAST.
+//! etcd acknowledged no revision above LAST before UNTIL. The file names alone thus show which revisions are stored.
 
 mod chain;
 mod fingerprint;
@@ -34,8 +34,9 @@ const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 /// The timestamp format in log file names, the same as for full backups.
 const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-/// Identifies a period in which a cluster's revision numbers are never reused. A new period starts with each restore,
-/// which changes the etcd cluster ID, and with each quorum recovery, which keeps the ID but may reuse revisions.
+/// Identifies a period during which each revision number has only one meaning in a cluster. A restore starts a new
+/// period, with a new etcd cluster ID. A quorum recovery also starts a new period, because it may reuse revision
+/// numbers. It keeps the cluster ID, so `recoveries` tells the periods apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryId {
     pub cluster: u64,

@@ -1,6 +1,6 @@
-//! Builds a compressed change log file in memory, with timestamps between the writes.
+//! Builds a compressed change log file in memory. The file holds etcd writes, and timestamps that date those writes.
 //!
-//! Invariants: a revision is never split across files. Only compressed data is buffered.
+//! Invariants: all writes of one revision go into the same file. Data is compressed before it is buffered.
 
 use std::io::{self, Write as _};
 
@@ -70,8 +70,9 @@ impl LogFileBuilder {
         Ok(())
     }
 
-    /// Appends a final timestamp for `now`, and returns the file's revision range and compressed bytes. `until` becomes
-    /// the file's end time, so the log must already have every write that etcd acknowledged before `until`.
+    /// Completes the file: appends `now` as its last timestamp, and returns its revision range and compressed bytes.
+    /// `until` is recorded as the file's end time. The caller must ensure that the log already holds every write that
+    /// etcd acknowledged before `until`.
     pub(in super::super) fn finish(
         mut self,
         until: Timestamp,

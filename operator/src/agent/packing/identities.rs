@@ -1,7 +1,7 @@
 //! Loads `age` secret keys (identities) from files, and reports the likely cause when no key decrypts a backup.
 //!
-//! Invariants: error messages never include a key file's contents. Text that is not a valid key is skipped. A malformed
-//! key is reported only if no other key works.
+//! Invariants: error messages never include a key file's contents. Loading skips any text that is not a valid key. If
+//! none of the loaded keys then decrypts the backup, the error mentions that a key was malformed.
 
 use object_store::{ObjectStoreExt, path::Path};
 

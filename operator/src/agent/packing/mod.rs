@@ -1,7 +1,7 @@
-//! Packs files for the store (zstd compression, then `age` encryption) and unpacks them.
+//! Compresses (zstd) and then encrypts (`age`) files for the backup store, and reverses both steps on download.
 //!
-//! Invariants: `age -d | zstd -d` can read every file. Files are streamed, so memory use is bounded. Packing needs only
-//! public keys.
+//! Invariants: users can read every file without the operator, with `age -d | zstd -d`. Files are streamed, so memory
+//! use is bounded. Encryption needs only public keys.
 
 mod identities;
 mod pack;

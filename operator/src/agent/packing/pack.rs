@@ -1,6 +1,6 @@
-//! Streaming compression and encryption of a file.
+//! Compresses and encrypts a file as a stream.
 //!
-//! Invariants: if any `age` recipient is invalid, packing fails. It never skips that recipient or the encryption.
+//! Invariants: an invalid `age` public key is an error. The file is never written without that key, or unencrypted.
 
 use std::{
     io::{self, Write},

@@ -38,7 +38,8 @@ const PROXY_ENV_VARS: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO
 /// The addresses of the EKS Pod Identity agent. They are node-local, so no proxy can reach them.
 const EKS_POD_IDENTITY_HOSTS: &str = "169.254.170.23,fd00:ec2::23";
 
-/// Returns the proxy variables in `all` with credentials removed, so that they can be passed to pods in any namespace.
+/// Picks the proxy settings out of the environment `all`, and strips their credentials. The result is therefore safe to
+/// pass to pods in any namespace.
 #[must_use]
 pub fn proxy_variables(
     all: impl IntoIterator<Item = (String, String)>,
@@ -63,7 +64,7 @@ impl ProxyRules {
     /// Parses the proxy variables, following curl's conventions.
     ///
     /// # Errors
-    /// Fails if a variable is not a valid proxy URL. Ignoring it would cause timeouts that are hard to diagnose.
+    /// Fails if a variable is not a valid proxy URL. Skipping the proxy instead would cause hard-to-diagnose timeouts.
     pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, InvalidProxy> {
         let value = |name: &str| {
             let set = variables.get(name).or_else(|| variables.get(&name.to_lowercase()));

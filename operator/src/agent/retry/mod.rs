@@ -1,6 +1,6 @@
-//! The retry policy for store requests, and downloads that resume after a broken connection.
+//! Retries failed requests to the backup store, and resumes downloads after a broken connection.
 //!
-//! Retries are limited by time, not by count, so that a store restart does not fail a backup or restore.
+//! Retries go on for a fixed time instead of a fixed count, so that a backup or restore outlasts a store restart.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,8 +13,8 @@ use object_store::{
     BackoffConfig, GetOptions, GetRange, ObjectStore, Result, RetryConfig, path::Path,
 };
 
-/// How long a failed request to the backup store is retried. It must be under five minutes: retries reuse the original
-/// signature and token, and a Google token may have only five minutes left.
+/// How long a failed request to the backup store is retried. Retries reuse the first attempt's signature and token. A
+/// Google token may expire five minutes after that attempt, so this value must stay below five minutes.
 pub(super) const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -33,8 +33,8 @@ pub(super) fn retry_config(timeout: Duration) -> RetryConfig {
     }
 }
 
-/// Streams a file from the store. If a connection breaks after delivering some data, the download resumes where it
-/// stopped. This is needed because a large file on a slow link can take longer than any request timeout.
+/// Streams a file from the store. A large file on a slow link can take longer than any request timeout. So if a request
+/// fails after delivering some data, a new request continues from the last byte received.
 pub(super) fn read_resumable(
     store: &Arc<dyn ObjectStore>,
     path: &Path,

@@ -1,8 +1,8 @@
 //! Opens a backup store (S3, GCS, Azure or a volume), and adds configuration hints to its errors.
 //!
 //! Invariants: credentials come only from the user's Secret or ServiceAccount, never from the node, which may have
-//! permissions that the user lacks. Opening fails if the store cannot be listed, because backups could not be found
-//! again. The one exception is an "access denied" response to the listing, which is ignored.
+//! permissions that the user lacks. Opening a bucket includes a trial listing, because backups are found by listing. If
+//! the trial fails with anything other than "access denied", opening fails.
 
 mod identity;
 

@@ -5,7 +5,7 @@
 //! prefix where etcd 3.5 needs it.
 //!
 //! Flag names come from `server/embed/config.go` in etcd 3.5, 3.6 and 3.7. Durations are rendered in nanoseconds,
-//! because etcd reads them as numbers from the file.
+//! because etcd's configuration file takes them as plain numbers, not as text such as `200ms`.
 
 mod cipher_suites;
 mod syntax;
@@ -267,7 +267,7 @@ fn parse_flag_value(form: FlagType, value: &str) -> Option<Value> {
     }
 }
 
-/// Renders `flags` for etcd's configuration file. `has_gates` is true for etcd 3.6 and later, which use feature gates.
+/// Renders `flags` for etcd's configuration file. Set `has_gates` for etcd 3.6+, where some flags are feature gates.
 pub(crate) fn render_flags(flags: &BTreeMap<String, String>, has_gates: bool) -> RenderedFlags {
     let mut all = RenderedFlags::default();
     for (name, value) in flags {

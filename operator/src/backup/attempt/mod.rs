@@ -2,9 +2,9 @@
 //!
 //! Invariants:
 //! - At most one pod runs at a time.
-//! - A completed backup is never repeated: the pod is deleted only after its result is saved in the status.
-//! - A backup holds data only from the etcd cluster that existed when the backup was requested. If the EtcdBackup
-//!   object is copied next to a newer cluster, the copy does not back up that cluster.
+//! - A completed backup is never repeated. To ensure this, its result is saved in the status before its pod is deleted.
+//! - A backup holds data only from the etcd cluster that existed when the backup was requested. So if an EtcdBackup is
+//!   copied to a namespace that has a newer cluster, the copy does not back up the newer cluster.
 //! - Every backup eventually completes or fails.
 
 mod source;
@@ -128,8 +128,8 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     }
 }
 
-/// Whether this is a failed pre-upgrade backup, and a restore has since replaced the cluster's data. If so, the
-/// operator must delete this EtcdBackup, so that it can back up the restored data before the upgrade.
+/// Whether this EtcdBackup is a failed pre-upgrade backup of data that a restore has since replaced. The operator must
+/// delete such an object before it can take a new pre-upgrade backup of the restored data.
 pub(crate) fn is_obsolete_upgrade_backup(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
@@ -161,8 +161,8 @@ fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// Returns the next step for a backup whose pod cannot be created yet, which is normally to wait. After
-/// `BACKUP_RETRY_TIMEOUT`, a scheduled backup fails, as does a backup whose pod the API server rejected.
+/// Returns the next step for a backup whose pod cannot be created yet. Normally the backup keeps waiting. It fails once
+/// `BACKUP_RETRY_TIMEOUT` has passed, but only if it is scheduled or the API server `refused` the pod.
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,

@@ -69,8 +69,9 @@ fn resolve_store<'a>(
     })
 }
 
-/// Selects the healthy voter to take the snapshot from. The leader is tried last, to spare it the load. The choice
-/// varies between backups and between attempts, so that one member with diverged data cannot spoil every backup.
+/// Selects a healthy voter to take the snapshot from, for attempt `number`. Different backups and attempts use
+/// different members, so that one member with diverged data cannot spoil every backup. The leader is tried last,
+/// because a snapshot adds load.
 fn select_snapshot_member<'a>(
     backup: &EtcdBackup,
     cluster: &'a EtcdCluster,

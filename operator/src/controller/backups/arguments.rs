@@ -54,8 +54,9 @@ fn only_found_flag_args(attempt: &BackupAttempt) -> Vec<String> {
     flag.into_iter().collect()
 }
 
-/// Returns the arguments `--recoveries` (the number of quorum recoveries) and, for continuous backup, `--log-hours`
-/// (the log retention). Backups record the number because revisions are not comparable across a quorum recovery.
+/// Returns two arguments for the backup pod. `--recoveries` is the number of quorum recoveries so far; the backup
+/// records it, because revisions are not comparable across a recovery. `--log-hours` is the retention of the change
+/// log, and is passed only with continuous backup.
 fn recovery_count_and_log_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args =
@@ -73,8 +74,8 @@ fn compression_and_encryption_args(cluster: &EtcdCluster) -> Vec<String> {
     flag.into_iter().chain(encryption_recipient_args(options)).collect()
 }
 
-/// Returns extra arguments for the backup that is taken just before a restore. They make the backup pod verify that the
-/// data to restore exists and can be decrypted, while all members are still running.
+/// Returns extra arguments for the safety backup that precedes a restore. With them, the backup pod also checks that
+/// the data to restore exists and can be decrypted. A problem thus shows up before any member is stopped.
 pub(super) async fn restore_preflight_args(
     backup: &EtcdBackup,
     backups: &Api<EtcdBackup>,

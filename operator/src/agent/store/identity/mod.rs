@@ -1,5 +1,6 @@
-//! Authenticates to backup stores with the pod's ServiceAccount (workload identity) instead of static keys. AWS and
-//! Azure inject their settings into the pod. For Google, this module exchanges the ServiceAccount token itself.
+//! Authenticates to backup stores with the pod's ServiceAccount (workload identity) instead of static keys. On AWS and
+//! Azure, the cloud injects the needed settings into the pod. On Google Cloud, this module has to exchange the
+//! ServiceAccount token for an access token.
 //!
 //! Invariants: the node's cloud identity is never used, because the node may have permissions that the user lacks.
 
@@ -72,7 +73,8 @@ pub(super) fn with_aws_workload_identity(
     Ok(builder.with_config(AmazonS3ConfigKey::StsEndpoint, url))
 }
 
-/// The Azure Blob Storage domains. The pod's token is sent only to these, because it grants all the pod's permissions.
+/// The Azure Blob Storage domains. The pod's workload identity token is sent to no other host, because whoever receives
+/// the token gains all of the pod's permissions.
 const AZURE_BLOB_DOMAINS: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
