@@ -265,7 +265,7 @@ pub mod execute {
     #[deprecated]
     pub use crate::execute::DeferReason as NotNow;
 
-    #[deprecated = "use `SpecVersion::from_cluster`"]
+    #[deprecated = "use `DesiredStateVersion::from_cluster`"]
     pub fn edition(cluster: &crate::EtcdCluster) -> (Option<&str>, Option<i64>, bool) {
         let metadata = &cluster.metadata;
         (metadata.uid.as_deref(), metadata.generation, metadata.deletion_timestamp.is_some())

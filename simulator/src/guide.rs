@@ -21,7 +21,7 @@
 //! use serde_json::json;
 //! use simulator::{
 //!     determinism::simulate,
-//!     net::Death,
+//!     net::KillMode,
 //!     world::{CallCounter, SimWorld, WorldOptions},
 //! };
 //! use tokio::time::{sleep, timeout};
@@ -98,7 +98,7 @@
 //!         wait_for_data(&maps, "a-mirror", Some("1")).await;
 //!
 //!         // Kill and restart the API server while the operator is watching.
-//!         net.kill(world.api_host(), Death::Process);
+//!         net.kill(world.api_server_host(), KillMode::Process);
 //!         sleep(Duration::from_secs(60)).await;
 //!         world.start_api_server().await.unwrap();
 //!         let patch = Patch::Merge(json!({"data": {"k": "2"}}));
@@ -106,7 +106,7 @@
 //!         wait_for_data(&maps, "a-mirror", Some("2")).await;
 //!
 //!         // Delete the copy while the operator is down. The restarted operator recreates it.
-//!         net.kill(host, Death::Process);
+//!         net.kill(host, KillMode::Process);
 //!         maps.delete("a-mirror", &DeleteParams::default()).await.unwrap();
 //!         start_operator();
 //!         wait_for_data(&maps, "a-mirror", Some("2")).await;

@@ -27,7 +27,7 @@ pub struct CompressedObject<K> {
     name: Box<str>,
     namespace: Option<Box<str>>,
     packed: Box<[u8]>,
-    /// Identifies this object in the cache of decompressed objects. Unique among the objects of one `Packer`.
+    /// Identifies this object in the cache of decompressed objects. Unique among the objects of one `ObjectCompressor`.
     number: u64,
     common: Arc<SharedCompressorState>,
     kind: PhantomData<fn() -> K>,

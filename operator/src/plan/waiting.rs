@@ -20,7 +20,7 @@ use crate::{
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
 const RESTORING_MESSAGE: &str = "the backup is being restored";
-/// The message for a restore that has a problem. `legacy_messages::restore_failure` matches this text.
+/// The message for a restore that has a problem. `legacy_messages::reported_restore_failure` matches this text.
 const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
 /// The reason why the planner cannot make progress right now.

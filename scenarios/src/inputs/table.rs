@@ -24,7 +24,7 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
     pub(crate) actions: Vec<NonClusterUserAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// For each object name used in `Field::prepare`, alternative scenario lines that each create that object.
+    /// For each object name in `SpecFieldInputs::prepare`, alternative scenario lines that each create that object.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 

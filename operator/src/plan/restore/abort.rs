@@ -11,8 +11,8 @@ use crate::{
     validate::Desired,
 };
 
-/// The status message while a restore is being aborted. `legacy_messages::is_restore_being_aborted` matches this text when the CRD lacks
-/// `status.restore`.
+/// The status message while a restore is being aborted. `legacy_messages::reports_restore_reverting` matches this text
+/// when the CRD lacks `status.restore`.
 const REVERTING_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 

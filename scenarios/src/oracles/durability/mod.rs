@@ -138,7 +138,7 @@ pub(crate) struct RecoveryObservation<'a> {
     pub(crate) restore: Option<&'a String>,
     /// Whether the `Degraded` condition says that the restore cannot start.
     pub(crate) rejects_restore: bool,
-    /// Send time of the last acknowledged write in the [`Ledger`](super::ledger::Ledger).
+    /// Send time of the last acknowledged write in the [`WriteLedger`](super::ledger::WriteLedger).
     pub(crate) last_write: Option<Duration>,
 }
 

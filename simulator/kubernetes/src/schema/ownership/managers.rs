@@ -75,7 +75,8 @@ pub(super) fn write_managed_fields(object: &mut Value, managers: &ManagedFields)
     write_entries(object, managers.iter().collect());
 }
 
-/// Sets an object's `managedFields` to `entries`. Unlike `write`, allows several entries with the same `ManagerId`.
+/// Sets an object's `managedFields` to `entries`. Unlike `write_managed_fields`, allows several entries with the same
+/// `ManagerId`.
 pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) {
     let Some(object) = object.as_object_mut() else { return };
     if entries.is_empty() {
