@@ -56,7 +56,7 @@ mod tests {
         let expected = format!("failed to reach demo-0: {inside}");
         let error = Unreachable(Box::new(inside.into()));
         let text = error_chain_to_string(&error);
-        assert!(text.starts_with(&expected), "{}", text);
+        assert!(text.starts_with(&expected), "{text}");
         assert!(!text.contains("transport error: "));
     }
 

@@ -289,9 +289,12 @@ impl Fault {
 /// Formats the fault as a line of a scenario. `{:#}` uses the former syntax, on which saved trace hashes depend.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (definition, (nth, call)) = (self.definition, self.call);
-        let words =
-            if f.alternate() { definition.older_or_current_syntax() } else { definition.words };
+        let (nth, call) = self.call;
+        let words = if f.alternate() {
+            self.definition.older_or_current_syntax()
+        } else {
+            self.definition.words
+        };
         let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());

@@ -14,8 +14,10 @@ pub(super) fn rewrite_message(body: &Bytes, change: fn(Vec<u8>) -> Vec<u8>) -> O
     }
     let changed = change(message.to_vec());
     let length = u32::try_from(changed.len()).ok()?;
-    let header = [0_u8].into_iter().chain(length.to_be_bytes());
-    Some(header.chain(changed).collect())
+    let mut framed = vec![0];
+    framed.extend(length.to_be_bytes());
+    framed.extend(changed);
+    Some(framed.into())
 }
 
 #[cfg(test)]

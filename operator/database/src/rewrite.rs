@@ -137,9 +137,12 @@ pub async fn rewrite_with_replay<'a>(
         return Err(failed);
     }
     let closed = output.writer.shutdown().await;
-    let closed = closed
-        .map_err(|error| object_store::Error::Generic { store: "folder", source: Box::new(error) });
-    closed.map_err(RewriteError::Write)?;
+    closed.map_err(|error| {
+        RewriteError::Write(object_store::Error::Generic {
+            store: "folder",
+            source: Box::new(error),
+        })
+    })?;
     Ok(written)
 }
 

@@ -36,9 +36,10 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
 /// they become URLs. In other builds they become paths from the repository root.
 #[must_use]
 pub fn with_absolute_links(section: &str) -> String {
-    let root = match REPOSITORY_URL.is_empty() {
-        true => String::new(),
-        false => format!("{REPOSITORY_URL}/blob/v{PLUGIN_VERSION}/"),
+    let root = if REPOSITORY_URL.is_empty() {
+        String::new()
+    } else {
+        format!("{REPOSITORY_URL}/blob/v{PLUGIN_VERSION}/")
     };
     let (page, _) =
         RUNBOOKS.iter().find(|(_, text)| text.contains(section)).unwrap_or(&RUNBOOKS[0]);

@@ -114,7 +114,12 @@ pub(super) async fn snapshot_from_sidecar_etcd(
     let read =
         snapshot::download_snapshot(&mut client, staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await;
     let read = read.map_err(|failed| FetchError::NotRead(name.clone(), failed))?;
-    let (path, modified) = (name.clone(), Timestamp::UNIX_EPOCH);
-    let found = StagedDatabaseInfo { path, name, size: read.size, modified, sha256: read.sha256 };
+    let found = StagedDatabaseInfo {
+        path: name.clone(),
+        name,
+        size: read.size,
+        modified: Timestamp::UNIX_EPOCH,
+        sha256: read.sha256,
+    };
     validate_and_rewrite_database(job, found, edit, staging).await
 }

@@ -32,9 +32,15 @@ pub(super) async fn check_restore_target(
     let check = async {
         let keys = &DecryptionKeys::load(&job.identities, &*context.folder).await?;
         let name = job.opens.as_deref().filter(|it| *it != LATEST_RESTORE_TARGET);
-        let (from, by_name) = (name.unwrap_or(LATEST_BACKUP), name.is_some());
-        let (to, prefix) = (job.leads_to, job.store.prefix());
-        let query = BackupQuery { from, by_name, to, prefix, reader, through_log: false, keys };
+        let query = BackupQuery {
+            from: name.unwrap_or(LATEST_BACKUP),
+            by_name: name.is_some(),
+            to: job.leads_to,
+            prefix: job.store.prefix(),
+            reader,
+            through_log: false,
+            keys,
+        };
         let found =
             select_backup(store, &query, job.opens_of.as_ref().unwrap_or(&job.cluster)).await?;
         found.check_keys_can_decrypt(store, keys).await

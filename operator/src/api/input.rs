@@ -345,7 +345,6 @@ mod tests {
     #[test]
     #[expect(clippy::too_many_lines, reason = "a table, one row for each form")]
     fn unambiguous_variants_parse_like_the_canonical_form() {
-        let storage = |fields: Value| json!({"storage": fields});
         for (written, clean) in [
             (json!({"version": "v3.6.17"}), json!({"version": "3.6.17"})),
             (json!({"version": " 3.6.17\n"}), json!({"version": "3.6.17"})),
@@ -406,7 +405,10 @@ mod tests {
                 }}),
                 json!({"backup": {"store": {"volume": {"claimName": "b"}}, "keep": {"last": 100}}}),
             ),
-            (storage(json!({"Size": "100Gi", "size": "50Gi"})), storage(json!({"size": "50Gi"}))),
+            (
+                json!({"storage": {"Size": "100Gi", "size": "50Gi"}}),
+                json!({"storage": {"size": "50Gi"}}),
+            ),
             (json!(null), json!({})),
         ] {
             let read = parse_cluster_spec(written.clone());

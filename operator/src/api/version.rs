@@ -182,8 +182,12 @@ impl EtcdVersion {
     /// Checks that this etcd version can restore a backup that was created by etcd version `made`. Fails if `made` is a
     /// later minor release. If `made` cannot be parsed, the check passes, and etcd itself decides during the restore.
     pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupVersionTooNewError> {
-        let too_new = made.parse::<Self>().ok().filter(|made| made.is_later_minor_than(self));
-        too_new.map_or(Ok(()), |made| Err(BackupVersionTooNewError { made, reader: self }))
+        match made.parse::<Self>() {
+            Ok(made) if made.is_later_minor_than(self) => {
+                Err(BackupVersionTooNewError { made, reader: self })
+            }
+            _ => Ok(()),
+        }
     }
 
     #[must_use]

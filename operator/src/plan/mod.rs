@@ -300,12 +300,17 @@ fn plan_known_membership(
             ..Plan::wait(Waiting::Stopping)
         };
     }
-    // The external members may keep quorum without ours.
-    let is_spare = observed.status.guest && external_members::do_externals_have_quorum(&cluster);
+    // The external members keep quorum without ours.
+    let externals_keep_quorum =
+        observed.status.guest && external_members::do_externals_have_quorum(&cluster);
     let mut plan = Plan {
         config: Some(files()),
         replicas: Some(cluster.required_replicas()),
-        protected_voters: if is_spare { 1 } else { cluster.voter_count().max(desired.size) },
+        protected_voters: if externals_keep_quorum {
+            1
+        } else {
+            cluster.voter_count().max(desired.size)
+        },
         ..Plan::default()
     };
     let (step, rule) = rules::next_step(&cluster, now);

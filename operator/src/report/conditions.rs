@@ -17,7 +17,7 @@ use crate::{
     etcd::{MemberStatusResponse, exit_cause::ExitCause},
     execute::{ActionOutcome, DeferReason},
     k8s::quantity,
-    observe::{CorruptionVerdict, Membership, Observed, PodView},
+    observe::{CorruptionVerdict, Observed, PodView},
     plan,
     plan::{Gate, Plan, Waiting},
     tls::CertificatesState,
@@ -200,7 +200,7 @@ fn available_condition(
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
     // The membership is known because a majority has just confirmed a read.
-    if matches!(observed.membership, Membership::Known { .. } | Membership::Withheld) {
+    if observed.membership.is_quorum_confirmed() {
         if let Some(message) = no_space_message(desired, observed) {
             return new_condition(AVAILABLE, false, "NoSpace", message);
         }

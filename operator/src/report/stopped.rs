@@ -52,7 +52,7 @@ pub fn quorum_lost_status(
 ) -> EtcdClusterStatus {
     let (running, voters) = count_running_voters(cluster.as_ref(), previous, pods);
     let needed = quorum_size(voters);
-    let why = format!("{running} of {voters} voters are running, and quorum needs {}", needed);
+    let why = format!("{running} of {voters} voters are running, and quorum needs {needed}");
     let waiting = Waiting::MembershipUnknown { why, trouble: None, advice: None };
     let mut all = vec![
         conditions::new_condition(AVAILABLE, false, REASON_QUORUM_LOST, waiting.to_string()),

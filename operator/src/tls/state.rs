@@ -38,8 +38,12 @@ impl Certificates {
     /// Returns a result with no usable certificates and `why` as the error.
     #[must_use]
     pub fn unavailable(why: String) -> Self {
-        let (trouble, useless) = (Some(why), BTreeSet::new());
-        let state = CertificatesState { not_after: None, trouble, note: None, useless };
+        let state = CertificatesState {
+            not_after: None,
+            trouble: Some(why),
+            note: None,
+            useless: BTreeSet::new(),
+        };
         Self { state: Some(state), ..Self::default() }
     }
 }

@@ -108,7 +108,7 @@ mod tests {
     fn rollout_is_not_reverted_before_users_are_read() {
         let required = json!({tls::TLS_MODE_ANNOTATION: "Required"});
         assert!(still_requires_certificates(&required), "the rollout has not started");
-        let is_reverted = still_requires_certificates(&json!({}));
-        assert!(!is_reverted, "an operator that had read the users started the rollout");
+        let still_requires = still_requires_certificates(&json!({}));
+        assert!(!still_requires, "an operator that had read the users started the rollout");
     }
 }

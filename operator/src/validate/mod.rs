@@ -209,8 +209,13 @@ fn choose_version(
     let Some(running) = running else {
         let image = target_image?;
         target.check_known_bugs()?;
-        let (version_refused, refused, downgrade) = (None, None, None);
-        return Ok(VersionChoice { version: target, version_refused, refused, downgrade, image });
+        return Ok(VersionChoice {
+            version: target,
+            version_refused: None,
+            refused: None,
+            downgrade: None,
+            image,
+        });
     };
     let path = running.check_change_to(target);
     let (version, downgrade) = match (&target_image, path) {

@@ -34,9 +34,12 @@ impl MemberClients {
             let known = known.get(&pod.uid).cloned();
             async move {
                 let Some(address) = address else { return (pod, None) };
-                let (client, member) = query_member(endpoint, &address, known).await.unzip();
-                let member = member.or(pod.member);
-                (ObservedPod { member, ..pod }, client)
+                match query_member(endpoint, &address, known).await {
+                    Some((client, member)) => {
+                        (ObservedPod { member: Some(member), ..pod }, Some(client))
+                    }
+                    None => (pod, None),
+                }
             }
         }))
         .await;

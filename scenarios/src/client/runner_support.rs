@@ -89,8 +89,12 @@ impl User {
     ) -> UserResult<LeftoverObjects> {
         let mut left = LeftoverObjects::default();
         let second_cluster = second_cluster_name(&cluster.name);
-        let identity = user_objects::UserObjectAsCreated::kind_name_and_uid;
-        let own: Vec<String> = self.user_objects.lock().iter().map(identity).collect();
+        let own: Vec<String> = self
+            .user_objects
+            .lock()
+            .iter()
+            .map(user_objects::UserObjectAsCreated::kind_name_and_uid)
+            .collect();
         for object in inventory::list_objects(&*self.world, &self.namespace).await? {
             if self.before.contains(&object.identity)
                 || own.contains(&object.identity)

@@ -51,12 +51,7 @@ impl ScenarioRun<'_> {
                 self.check_stays_stable(expectation, *count, *lasting).await
             }
             Beside { count, within } => {
-                let cluster = &self.scenario.cluster;
-                let lacks = async |user: &User| {
-                    let second = user.observe_second_cluster(cluster).await?;
-                    Ok(second.check_converged(*count).err())
-                };
-                self.poll_until_met(expectation, *within, lacks).await
+                self.wait_for_second_cluster(expectation, *count, *within).await
             }
             NothingLeft { within } => self.wait_for_deletion(expectation, *within, false).await,
             OnlyVolumesLeft { within } => self.wait_for_deletion(expectation, *within, true).await,
@@ -135,6 +130,20 @@ impl ScenarioRun<'_> {
             let Err(missing) = seen else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
+    }
+
+    async fn wait_for_second_cluster(
+        &mut self,
+        expectation: &Expectation,
+        count: u32,
+        within: Span,
+    ) -> StepResult {
+        let cluster = &self.scenario.cluster;
+        let lacks = async |user: &User| {
+            let second = user.observe_second_cluster(cluster).await?;
+            Ok(second.check_converged(count).err())
+        };
+        self.poll_until_met(expectation, within, lacks).await
     }
 
     /// Polls until `expectation` is met, or fails after `within`. `lacks` returns what is missing, or `None` once met.

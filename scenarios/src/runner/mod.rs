@@ -396,8 +396,11 @@ impl ScenarioRun<'_> {
         if self.status_at_violation.is_none() && !self.monitor.violations().is_empty() {
             self.status_at_violation = Some(self.status_summary().await);
         }
-        match self.monitor.violations().first().filter(|_| self.ends_when_broken) {
-            Some(first) if self.user.elapsed() > first.at + POST_VIOLATION_PERIOD => {
+        match self.monitor.violations().first() {
+            Some(first)
+                if self.ends_when_broken
+                    && self.user.elapsed() > first.at + POST_VIOLATION_PERIOD =>
+            {
                 Err(RunFailure::new(Verdict::Safety, first.to_string()))
             }
             _ => self.run_recommended_command().await,
@@ -480,8 +483,12 @@ impl ScenarioRun<'_> {
         let violations = self.violations();
         let seen_before = self.monitor.violations();
         for violation in violations.iter().filter(|it| !seen_before.contains(it)) {
-            let (at, about, what) = (violation.at, MarkerKind::Violation, violation.to_string());
-            (self.emit)(RunEvent::Marked(DiagramMarker { at, about, what, whom: None }));
+            (self.emit)(RunEvent::Marked(DiagramMarker {
+                at: violation.at,
+                about: MarkerKind::Violation,
+                what: violation.to_string(),
+                whom: None,
+            }));
         }
         self.situations.extend(self.user.coverage_target_hit_counts());
         let has_failed = !violations.is_empty() || ended.is_err();

@@ -12,7 +12,6 @@ use super::status_summary;
 use crate::report::TimelineEntrySource::{self, Operator, Other, Status};
 
 type TimelineMessage = (TimelineEntrySource, String);
-type Messages = Vec<TimelineMessage>;
 
 pub(super) fn describe_observation_changes(
     before: Option<&Observation>,
@@ -32,7 +31,7 @@ pub(super) fn describe_observation_changes(
 fn describe_resource_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
-    lines: &mut Messages,
+    lines: &mut Vec<TimelineMessage>,
 ) {
     match (before, now) {
         (Some(_), None) => lines.push((Other, "the EtcdCluster is gone".to_owned())),
@@ -55,7 +54,11 @@ fn describe_resource_changes(
     }
 }
 
-fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut Messages) {
+fn describe_pod_changes(
+    before: &[ObservedPod],
+    now: &[ObservedPod],
+    lines: &mut Vec<TimelineMessage>,
+) {
     for pod in before.iter().filter(|pod| now.iter().all(|it| it.uid != pod.uid)) {
         lines.push((Other, format!("pod {} is gone", pod.name)));
     }
@@ -77,7 +80,11 @@ fn describe_pod_changes(before: &[ObservedPod], now: &[ObservedPod], lines: &mut
 }
 
 /// Logs the operator's `MemberRemove` calls, because the member list does not show who removed a member.
-fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut Messages) {
+fn describe_member_removals(
+    before: &Observation,
+    now: &Observation,
+    lines: &mut Vec<TimelineMessage>,
+) {
     for call in &now.destructive_calls {
         let CallEffect::RemovesMember(id) = call.act else { continue };
         let members = members_by_id(before);
@@ -86,7 +93,11 @@ fn describe_member_removals(before: &Observation, now: &Observation, lines: &mut
     }
 }
 
-fn describe_membership_changes(before: &Observation, now: &Observation, lines: &mut Messages) {
+fn describe_membership_changes(
+    before: &Observation,
+    now: &Observation,
+    lines: &mut Vec<TimelineMessage>,
+) {
     let applied =
         |observed: &Observation| observed.newest_member_list().map(|(applied, _)| applied);
     if applied(now).is_none() || applied(now) < applied(before) {
@@ -131,7 +142,11 @@ fn display_name(member: &ListedMember, observed: &Observation) -> String {
     }
 }
 
-fn describe_leader_change(before: &Observation, now: &Observation, lines: &mut Messages) {
+fn describe_leader_change(
+    before: &Observation,
+    now: &Observation,
+    lines: &mut Vec<TimelineMessage>,
+) {
     let of = |observed: &Observation| {
         let newest = observed.member_statuses().max_by_key(|member| member.applied)?;
         Some(newest.leader)

@@ -230,7 +230,10 @@ pub fn remove_finalizer(object: &mut Value, finalizer: &str) {
 
 /// Returns the JSON object at `path`, creating it and its parents if they are missing.
 pub fn ensure_object_at<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Map<String, Value> {
-    let here = path.iter().fold(value, |parent, field| &mut parent[*field]);
+    let mut here = value;
+    for field in path {
+        here = &mut here[*field];
+    }
     if !here.is_object() {
         *here = Value::Object(Map::new());
     }

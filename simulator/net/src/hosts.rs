@@ -73,8 +73,14 @@ impl Hosts {
         };
         let id = HostId(table.next);
         table.next += 1;
-        let (waiting, roots) = (Vec::new(), Vec::new());
-        let host = Host { name: name.to_owned(), ip, boot: 1, removed: false, waiting, roots };
+        let host = Host {
+            name: name.to_owned(),
+            ip,
+            boot: 1,
+            removed: false,
+            waiting: Vec::new(),
+            roots: Vec::new(),
+        };
         table.hosts.insert(id, host);
         table.by_address.insert(ip, id);
         Ok(id)

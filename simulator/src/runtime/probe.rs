@@ -30,9 +30,12 @@ where
     let url = format!("http://{to}{}", probe.path);
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.max(1)));
     let failed = |why: &str| format!("Get \"{url}\": {why}");
-    let timed_out = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)";
-    let response = timeout(limit, send_probe(connecting, to, probe)).await;
-    response.map_err(|_| failed(timed_out))?.map_err(|why| failed(&why))
+    match timeout(limit, send_probe(connecting, to, probe)).await {
+        Ok(response) => response.map_err(|why| failed(&why)),
+        Err(_) => Err(failed(
+            "context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
+        )),
+    }
 }
 
 async fn send_probe<S>(

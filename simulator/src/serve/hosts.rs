@@ -53,7 +53,7 @@ impl HostsFile {
             return Ok(());
         }
         let lines = format_hosts_file_lines(&names);
-        let text = format!("{GENERATED_FILE_HEADER}\n{}\n{}", self.system_hosts, lines);
+        let text = format!("{GENERATED_FILE_HEADER}\n{}\n{lines}", self.system_hosts);
         self.overwrite(&text)
             .map_err(|source| HostsFileError { path: self.path.clone(), source })?;
         self.written = Some(names);

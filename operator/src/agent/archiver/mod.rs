@@ -14,6 +14,7 @@ mod watch;
 
 use std::{sync::Arc, time::Duration};
 
+use etcd_client::Client;
 use object_store::{ObjectStore, path::Path};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
@@ -137,10 +138,7 @@ struct LogArchiver<'a> {
 impl LogArchiver<'_> {
     /// Connects to a member and archives its writes until the connection fails or the agent is stopped.
     async fn archive_from_member(&mut self) -> Result<(), ConnectionOrFatalError> {
-        use ConnectionOrFatalError::Connection;
-        let ArchiveJob { member: host, port, .. } = self.job;
-        let dialled = self.context.dial(host, *port, self.tls.as_ref()).await;
-        let client = dialled.map_err(ConnectionError::Connection)?;
+        let client = self.dial().await?;
         let member = MemberClient::new(client.clone());
         let revision = member.linearizable_revision().await?;
         let report = member.fetch_member_report().await?;
@@ -161,10 +159,12 @@ impl LogArchiver<'_> {
         let result = result.await;
         let last = writer.last_revision();
         let obstacle = match &result {
-            Err(Connection(ConnectionError::Compacted(to))) => {
+            Err(ConnectionOrFatalError::Connection(ConnectionError::Compacted(to))) => {
                 Some(format!("etcd has compacted its history up to revision {to}"))
             }
-            Err(Connection(ConnectionError::Silent(_))) if self.needs_fragments => {
+            Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
+                if self.needs_fragments =>
+            {
                 Some("etcd timed out sending the next revision, which is too large".to_owned())
             }
             _ => None,
@@ -209,6 +209,11 @@ impl LogArchiver<'_> {
                 revision.inspect(|revision| health.set_restorable_revision(*revision))
             });
         }
+    }
+
+    async fn dial(&self) -> Result<Client, ConnectionError> {
+        let ArchiveJob { member, port, .. } = self.job;
+        Ok(self.context.dial(member, *port, self.tls.as_ref()).await?)
     }
 
     async fn resume_log_writer(

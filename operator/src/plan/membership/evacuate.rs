@@ -87,9 +87,13 @@ pub(in crate::plan) fn desired_before_scale_to_zero(
 /// Returns the next voter to replace. Prefers a voter whose PVC is already gone, then the highest ordinal, which a
 /// later scale-down would remove anyway.
 fn next_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
-    let voters = cluster.voters();
-    let doomed = voters.filter(|it| serves_from_deleted_claim(cluster, it.0, it.1) == Some(true));
-    doomed.max_by_key(|&(it, member)| (has_lost_its_volume(cluster.observed, it, member), it))
+    let observed = cluster.observed;
+    cluster
+        .voters()
+        .filter(|(ordinal, member)| {
+            serves_from_deleted_claim(cluster, *ordinal, member) == Some(true)
+        })
+        .max_by_key(|(ordinal, member)| (has_lost_its_volume(observed, *ordinal, member), *ordinal))
 }
 
 fn serves_from_intact_claim(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member)) -> bool {

@@ -55,7 +55,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let reason = cluster.unhealthy_reason(voter.id);
-        let why = format!("{}; the removal of {name} waits for this member to be healthy", reason);
+        let why = format!("{reason}; the removal of {name} waits for this member to be healthy");
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
@@ -104,7 +104,7 @@ pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<S
     let differs =
         versions.any(|it| target.is_later_minor_than(it) || it.is_later_minor_than(target));
     let names = differs.then(|| external_member_names(cluster))?;
-    Some(format!("the external members ({}) have been removed", names))
+    Some(format!("the external members ({names}) have been removed"))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.

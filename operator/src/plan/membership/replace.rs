@@ -81,8 +81,10 @@ pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestam
         let holds_old_volume = member.learner && claim.is_some_and(|claim| claim.terminating);
         let lacks_file = is_pod_stuck_starting(pod, now)
             && data_loss::last_exit_cause(pod) == Some(ExitCause::NoConfiguration);
-        let restart = restart::restart_pod_action(observed, *ordinal, RestartReason::EarlierMember);
-        restart.filter(|_| holds_old_volume || lacks_file)
+        let unusable = holds_old_volume || lacks_file;
+        unusable.then(|| {
+            restart::restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
+        })?
     });
     unusable.map_or(RuleOutcome::Settled, RuleOutcome::Act)
 }

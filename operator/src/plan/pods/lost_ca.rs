@@ -24,8 +24,10 @@ pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) 
 /// be deleted with their pods.
 fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {
     let locked = observed.pods.iter().filter(|(_, pod)| trusts_only_lost_cas(observed, pod));
-    let is_pinned = |it: &u32| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it);
-    locked.map(|(ordinal, _)| *ordinal).filter(is_pinned).collect()
+    locked
+        .map(|(ordinal, _)| *ordinal)
+        .filter(|it| deleted_claim::would_pod_deletion_lose_data(desired, observed, *it))
+        .collect()
 }
 
 pub(in crate::plan) fn restart_member_with_lost_ca(

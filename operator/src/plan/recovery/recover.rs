@@ -224,8 +224,11 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
         let recovered = cluster.observed.status.recovered_at.as_ref();
         let is_refreshed = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.refreshed)
             || recovered.is_some_and(|it| now.duration_since(it.0) > CONFIG_REFRESH_PERIOD);
-        let waiting = RuleOutcome::Wait(Waiting::Recovering { member, trouble: None });
-        return if is_refreshed { RuleOutcome::Settled } else { waiting };
+        return if is_refreshed {
+            RuleOutcome::Settled
+        } else {
+            RuleOutcome::Wait(Waiting::Recovering { member, trouble: None })
+        };
     }
     // The survivor is the only member, unless one was added manually.
     if let Err(refusal) = cluster.gate.check_restart(id) {

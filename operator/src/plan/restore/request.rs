@@ -118,7 +118,7 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
-        return Some(format!("it was blocked for {} minutes ({why})", minutes));
+        return Some(format!("it was blocked for {minutes} minutes ({why})"));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT)
         .then(|| format!("it did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))

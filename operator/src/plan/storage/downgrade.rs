@@ -26,8 +26,11 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     let Some(downgrade) = &desired.downgrade else {
         let is_reverted =
             downgrade_target(observed).is_some_and(|to| desired.version.is_later_minor_than(to));
-        let cancel = RuleOutcome::Act(Action::CancelDowngrade);
-        return if is_reverted { cancel } else { RuleOutcome::Settled };
+        return if is_reverted {
+            RuleOutcome::Act(Action::CancelDowngrade)
+        } else {
+            RuleOutcome::Settled
+        };
     };
     if cluster.is_resizing() {
         return RuleOutcome::Settled;

@@ -59,8 +59,10 @@ impl ActiveCertificates {
     #[must_use]
     pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);
-        let (server, authorities) = (self.server.clone(), self.authorities.clone());
-        ours.is_none().then_some(ExternalCertificate { server, authorities })
+        ours.is_none().then(|| ExternalCertificate {
+            server: self.server.clone(),
+            authorities: self.authorities.clone(),
+        })
     }
 
     /// Returns whether members accept client certificates from external CAs.

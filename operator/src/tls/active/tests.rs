@@ -25,8 +25,15 @@ fn desired_certificates<'a>(
     members_know: bool,
     now: Timestamp,
 ) -> DesiredCertificates<'a> {
-    let (own, peer_names, members_show) = (None, names, true);
-    DesiredCertificates { signers, own, names, peer_names, members_know, members_show, now }
+    DesiredCertificates {
+        signers,
+        own: None,
+        names,
+        peer_names: names,
+        members_know,
+        members_show: true,
+        now,
+    }
 }
 
 fn step(

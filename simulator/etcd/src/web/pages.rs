@@ -114,7 +114,7 @@ async fn handle_health(
     let healthy = reason.is_none();
     let reason = serde_json::Value::from(reason.unwrap_or_default());
     let body = match with_reason {
-        true => format!(r#"{{"health":"{healthy}","reason":{}}}"#, reason),
+        true => format!(r#"{{"health":"{healthy}","reason":{reason}}}"#),
         false => format!(r#"{{"health":"{healthy}"}}"#),
     };
     if healthy {

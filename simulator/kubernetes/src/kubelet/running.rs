@@ -139,10 +139,12 @@ impl PodWorker {
         }
         let now = context.now();
         let spec = self.container_spec(index).clone();
-        let reason = "CreateContainerConfigError";
         let container = match self.build_container(&spec, context) {
             Ok(container) => container,
-            Err(why) => return self.mark_container_start_blocked(index, reason, why, context),
+            Err(why) => {
+                let reason = "CreateContainerConfigError";
+                return self.mark_container_start_blocked(index, reason, why, context);
+            }
         };
         match context.runtime.start(self.pod.uid(), &container) {
             Ok(id) => {

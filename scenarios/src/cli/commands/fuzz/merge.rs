@@ -31,7 +31,7 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     let problems: Vec<String> = shards.problems.iter().map(ToString::to_string).collect();
     let Some(first) = shards.first_result() else {
         let problems = problems.join("\n  ");
-        return Err(bad_input(format!("there is no result to merge:\n  {}", problems)));
+        return Err(bad_input(format!("there is no result to merge:\n  {problems}")));
     };
     let (fuzz, count) = (fuzz_options_for_merge(options, first)?, first.shards);
     let mut results: Vec<_> = shards.results.into_values().map(|(_, result)| result).collect();

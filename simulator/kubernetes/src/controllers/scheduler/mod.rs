@@ -53,7 +53,11 @@ impl Controller for Scheduler {
                     previous["spec"] == object["spec"]
                         && previous["metadata"]["labels"] == object["metadata"]["labels"]
                 });
-                return Vec::from_iter((!is_status_only).then(|| ObjectKey::from_object(object)));
+                return if is_status_only {
+                    Vec::new()
+                } else {
+                    vec![ObjectKey::from_object(object)]
+                };
             }
             self.backoffs.remove(object.uid());
             let leaves = change.deleted || pods::is_finished(object);

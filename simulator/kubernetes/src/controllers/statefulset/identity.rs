@@ -76,7 +76,9 @@ pub(super) fn build_claims(set: &Value, ordinal: i64) -> Vec<Value> {
         claim["kind"] = "PersistentVolumeClaim".into();
         claim["metadata"]["name"] = claim_name(set, template, ordinal).into();
         claim["metadata"]["namespace"] = set.namespace().into();
-        ensure_object_at(&mut claim, &[]).remove("status");
+        if let Some(claim) = claim.as_object_mut() {
+            claim.remove("status");
+        }
         if let Some(selected) = set["spec"]["selector"]["matchLabels"].as_object() {
             ensure_object_at(&mut claim, &["metadata", "labels"]).extend(selected.clone());
         }
