@@ -13,8 +13,9 @@ use operator::{
     agent::MISSING_IDENTITY_MESSAGE,
     api::{
         BackupPhase, EtcdBackup,
-        restore_target::{RestoreTarget, is_possible_backup_name, missing_prefix_hint},
+        restore_target::{RestoreTarget, missing_prefix_hint},
     },
+    k8s::lookup::find_by_name,
 };
 
 use crate::{PluginError, Session, fail_with_message, map_kube_error};
@@ -125,8 +126,7 @@ async fn describe_valid_backup_target(
     backup: &str,
 ) -> Result<String, PluginError> {
     let backups = session.namespaced_api::<EtcdBackup>();
-    let found =
-        if is_possible_backup_name(backup) { backups.get_opt(backup).await } else { Ok(None) };
+    let found = find_by_name(&backups, backup).await;
     let found = found.map_err(map_kube_error(format!("read EtcdBackup {backup}")))?;
     if let (None, Some(hint)) = (&found, missing_prefix_hint(backup)) {
         return fail_with_message(format!("there is no EtcdBackup {backup}: {hint}"));

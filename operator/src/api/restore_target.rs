@@ -35,13 +35,6 @@ impl FromStr for RestoreTarget {
     }
 }
 
-/// Whether `name` has only characters that an object name can have. Check this before putting it in a request path.
-#[must_use]
-pub fn is_possible_backup_name(name: &str) -> bool {
-    name.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-' || it == '.')
-}
-
 /// Returns a hint if `name`, which names no EtcdBackup, looks like a restore target without its leading `@`.
 #[must_use]
 pub fn missing_prefix_hint(name: &str) -> Option<String> {
@@ -112,13 +105,5 @@ mod tests {
         }
         // An abbreviation alone is ambiguous.
         assert!("2026-12-26 02:09:31 EST".parse::<RestoreTarget>().is_err());
-    }
-
-    #[test]
-    fn text_that_would_change_a_request_path_is_no_backup_name() {
-        assert!(is_possible_backup_name("demo-2026.12"));
-        for text in ["", "..", "a/status", "a?watch=1", "a#b", "2026-12-20 10:03 UTC"] {
-            assert!(!is_possible_backup_name(text), "{text}");
-        }
     }
 }

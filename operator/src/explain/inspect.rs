@@ -17,12 +17,12 @@ use kube::{
 use super::{ExplainFailed, Explanation, certificates::add_server_certificates};
 use crate::{
     api::{EtcdBackup, EtcdCluster, EtcdUser},
-    backend::Backend,
+    backend::{Backend, BoxFuture},
     controller::{
         MANAGED_BY_SELECTOR, ReconcileFailed, detect_setup_change, load_desired_state,
         read_current_certificates,
     },
-    k8s::object::NamespacedResource,
+    k8s::{lookup::find_by_name, object::NamespacedResource},
     observe::{
         CompressedObject, ConnectionPool, CorruptionVerdict, KubernetesObserver,
         LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, detect_other_operator,
@@ -41,8 +41,28 @@ pub async fn explain(
     namespace: &str,
     name: &str,
 ) -> Result<Explanation, ExplainFailed> {
+    explain_boxed(backend, domain, namespace, name).await
+}
+
+/// Erases the future's type, so that observation is compiled here once, and not again in each calling crate.
+#[inline(never)]
+fn explain_boxed<'a>(
+    backend: &'a Backend,
+    domain: &'a str,
+    namespace: &'a str,
+    name: &'a str,
+) -> BoxFuture<'a, Result<Explanation, ExplainFailed>> {
+    Box::pin(observe_and_explain(backend, domain, namespace, name))
+}
+
+async fn observe_and_explain(
+    backend: &Backend,
+    domain: &str,
+    namespace: &str,
+    name: &str,
+) -> Result<Explanation, ExplainFailed> {
     let clusters: Api<EtcdCluster> = Api::namespaced(backend.kube.clone(), namespace);
-    let cluster = clusters.get_opt(name).await;
+    let cluster = find_by_name(&clusters, name).await;
     let cluster = cluster.map_err(wrap_read_error(format!("EtcdCluster {namespace}/{name}")))?;
     let cluster = cluster.ok_or_else(|| ExplainFailed::NoSuchCluster {
         namespace: namespace.to_owned(),

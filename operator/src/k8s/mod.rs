@@ -2,6 +2,7 @@
 
 pub mod concurrency_limit;
 pub(crate) mod lease_guard;
+pub mod lookup;
 pub(crate) mod object;
 pub mod quantity;
 pub mod timeout;

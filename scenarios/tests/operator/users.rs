@@ -204,3 +204,16 @@ fn deleted_secret_is_recreated_within_seconds() {
     });
     run.expect("a simulation");
 }
+
+#[test]
+fn a_cluster_name_that_looks_like_a_query_is_not_found() {
+    let run = simulate(28, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let spec = json!({"clusterRef": {"name": "?watch=true"}, "permissions": [{"key": "a"}]});
+        let user = EtcdUser::new("typo", serde_json::from_value(spec).expect("a spec"));
+        stage.user_api().create(&PostParams::default(), &user).await.expect("a user");
+        let _operator = stage.operator("only");
+        stage.wait_for_user_condition("typo", "False", "there is no EtcdCluster").await;
+    });
+    run.expect("a simulation");
+}

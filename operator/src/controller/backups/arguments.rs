@@ -10,6 +10,7 @@ use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     api::{Compression, EtcdBackup, EtcdCluster, restore_target::RESTORE_TARGET_PREFIX},
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
+    k8s::lookup::find_by_name,
     observe::BEFORE_RESTORE_ANNOTATION,
     resources::backup::agent_keys::encryption_recipient_args,
     validate::SpecForBackups,
@@ -89,7 +90,7 @@ pub(super) async fn restore_preflight_args(
         return Ok(vec!["--leads-to".to_owned(), target.to_owned()]);
     }
     // The cache drops the location of completed backups.
-    let status = backups.get_opt(goal).await?.and_then(|it| it.status);
+    let status = find_by_name(backups, goal).await?.and_then(|it| it.status);
     let cluster = status.filter(|it| it.is_encrypted()).and_then(|it| it.cluster);
     let args = cluster.map(|cluster| ["--opens", goal, "--opens-of", &cluster].map(str::to_owned));
     Ok(args.into_iter().flatten().collect())

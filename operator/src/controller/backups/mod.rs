@@ -39,6 +39,7 @@ use crate::{
     cluster::identity::{ClusterIdentity, domain_from_status},
     error::{error_chain_to_string, permanent_rejection},
     execute::{create_agent_pod, delete_by_uid, write_status},
+    k8s::lookup::find_by_name,
     k8s::object::NamespacedResource,
     observe::{
         AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
@@ -247,7 +248,7 @@ impl BackupContext {
         }
         let clusters: Api<EtcdCluster> =
             self.namespaced_api(&backup.namespace().unwrap_or_default());
-        let live = clusters.get_opt(&backup.spec.cluster_ref.name).await;
+        let live = find_by_name(&clusters, &backup.spec.cluster_ref.name).await;
         let live = live.map_err(wrap_kube_error("read the cluster"))?;
         Ok(live.as_ref().and_then(id))
     }

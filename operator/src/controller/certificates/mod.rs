@@ -29,6 +29,7 @@ use crate::{
         identity::ClusterIdentity,
     },
     error::error_chain_to_string,
+    k8s::lookup::find_by_name,
     resources::tls as render,
     tls::{
         ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
@@ -413,7 +414,7 @@ impl CertificateReconciler<'_> {
         &self,
         name: &str,
     ) -> Result<Result<ExternalCertificate, String>, CertificateError> {
-        let Some(secret) = self.namespaced_api::<Secret>().get_opt(name).await? else {
+        let Some(secret) = find_by_name(&self.namespaced_api::<Secret>(), name).await? else {
             return Ok(Err(format!("Secret {name} does not exist")));
         };
         Ok(self.validate_certificate_secret(name, &secret))

@@ -25,6 +25,7 @@ use crate::{
     error::{error_chain_to_string, permanent_rejection},
     etcd::{AccessChange, EtcdCallError, MemberClient, Permissions},
     execute::write_status,
+    k8s::lookup::find_by_name,
     memory::UserSyncOutcome,
     observe::Observed,
     report,
@@ -364,7 +365,7 @@ async fn report_if_orphaned(
         return Ok(());
     }
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
-    let live = clusters.get_opt(cluster).await;
+    let live = find_by_name(&clusters, cluster).await;
     if live.map_err(ReconcileFailed::User)?.is_some() {
         return Ok(());
     }

@@ -20,8 +20,7 @@ use crate::{
         BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
         EtcdCluster, RestorePhase, SecretReference, legacy_messages,
         restore_target::{
-            InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, is_possible_backup_name,
-            missing_prefix_hint,
+            InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, missing_prefix_hint,
         },
         version::EtcdVersion,
     },
@@ -30,6 +29,7 @@ use crate::{
         identity::{ClusterIdentity, DATA_MOUNT, DRILL_ANNOTATION, RESTORE_ANNOTATION, data_dir},
     },
     error::error_chain_to_string,
+    k8s::lookup::find_by_name,
     observe::{AgentPod, ObjectCaches, Observed, parse_member_id},
     resources::member_config,
 };
@@ -474,8 +474,7 @@ impl RestoreResolver<'_> {
 
     async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, RestoreSourceError> {
         let namespace = &self.desired.identity.namespace;
-        let is_possible = is_possible_backup_name(name);
-        let found = if is_possible { self.backup_api().get_opt(name).await } else { Ok(None) };
+        let found = find_by_name(&self.backup_api(), name).await;
         let found = found.map_err(|error| {
             RestoreSourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
         })?;
@@ -544,7 +543,7 @@ impl RestoreResolver<'_> {
     async fn read_cluster(&self, name: &str) -> Result<Option<EtcdCluster>, RestoreSourceError> {
         let clusters: Api<EtcdCluster> =
             Api::namespaced(self.kube.clone(), &self.desired.identity.namespace);
-        let found = clusters.get_opt(name).await;
+        let found = find_by_name(&clusters, name).await;
         found.map_err(|it| {
             RestoreSourceError::from_api_error(&format!("read EtcdCluster {name}"), &it)
         })
