@@ -2,7 +2,7 @@
 //!
 //! Invariants: each revision is written once and without gaps, even across reconnects.
 
-use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::ready, mem, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
@@ -27,8 +27,6 @@ use crate::{
 
 const MAX_CONCURRENT_LEASE_LOOKUPS: usize = 16;
 const MAX_CACHED_LEASES: usize = 100_000;
-/// The TTL logged for a lease that expired before its real TTL could be read. Its keys expire soon after a restore.
-const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 
 pub(super) struct LogWriter {
     store: Arc<dyn ObjectStore>,
@@ -210,9 +208,11 @@ impl LogWriter {
         let ids: BTreeMap<_, _> = ids.map(|id| (id, self.leases.get(&id).copied())).collect();
         let look_up = async |(id, logged): (i64, Option<i64>)| {
             let ttl = if logged.is_some() { logged } else { member.granted_lease_ttl(id).await? };
-            Ok((id, ttl.unwrap_or(EXPIRED_LEASE_TTL_SECONDS)))
+            Ok(ttl.map(|ttl| (id, ttl)))
         };
-        stream::iter(ids).map(look_up).buffered(MAX_CONCURRENT_LEASE_LOOKUPS).try_collect().await
+        let lookups = stream::iter(ids).map(look_up).buffered(MAX_CONCURRENT_LEASE_LOOKUPS);
+        // An ended lease is left out. A guessed TTL would replace the real one from an earlier file or the snapshot.
+        lookups.try_filter_map(|known| ready(Ok(known))).try_collect().await
     }
 
     pub(super) async fn upload_log_file(&mut self) -> Result<(), ArchiverError> {
