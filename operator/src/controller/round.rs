@@ -15,6 +15,7 @@ use super::{
     status_patch::drop_fields_unknown_to_crd,
 };
 use crate::{
+    api::{EtcdClusterStatus, MemberStatus},
     execute::{ActionOutcome, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, LiveObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
@@ -24,6 +25,15 @@ use crate::{
 /// Delay between attempts to disable etcd authentication, which must happen before members stop requiring client
 /// certificates.
 const AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. PVC annotations record these.
+fn have_members_changed(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> bool {
+    let is_known = |new: &MemberStatus| {
+        let mut old = before.members.iter();
+        old.any(|it| it.id == new.id && it.volume == new.volume && it.version == new.version)
+    };
+    before.cluster_id != after.cluster_id || !after.members.iter().all(is_known)
+}
 
 impl ReconcileRound<'_> {
     /// Runs one round (observe, plan, execute, report) and returns when the next one is due.
@@ -126,8 +136,12 @@ impl ReconcileRound<'_> {
         if self.reload_status_if_stale().await {
             return Ok(false);
         }
-        if observed.refused_write.is_none() {
-            self.executor().annotate_new_pvcs(live, &status).await;
+        // A user who sees this status may delete the cluster at once, and a new cluster adopts what the PVCs record.
+        if observed.refused_write.is_none()
+            && have_members_changed(&self.progress.written, &status)
+            && let Err(failed) = self.executor().reconcile_pvc_ownership(live, &status).await
+        {
+            debug!(%failed, "failed to annotate a PVC; the next reconcile retries");
         }
         self.write_status(status).await?;
         Ok(true)

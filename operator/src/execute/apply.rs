@@ -428,22 +428,6 @@ impl Executor<'_> {
         refused.map_or(Ok(()), Err)
     }
 
-    /// Annotates the PVCs of new members, so that a later cluster can adopt them. Call this before writing `status`,
-    /// because a user who sees the new members there may delete the cluster at once. An error is only logged: the next
-    /// reconcile tries again, and reports the error if it recurs.
-    pub(crate) async fn annotate_new_pvcs(&self, live: &LiveObjects, status: &EtcdClusterStatus) {
-        let claims = live.claims.iter().filter(|(_, claim)| {
-            let member = status.members.iter().find(|it| it.volume == claim.metadata.uid);
-            member.is_some_and(|it| it.version.is_some())
-                && !claim.annotations().contains_key(MEMBER_ANNOTATION)
-        });
-        let claims = claims.map(|(ordinal, claim)| (*ordinal, claim.clone())).collect();
-        let new = LiveObjects { claims, ..LiveObjects::default() };
-        if let Err(failed) = self.reconcile_pvc_ownership(&new, status).await {
-            tracing::debug!(%failed, "failed to annotate the PVC of a new member");
-        }
-    }
-
     /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
     /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
     async fn remove_owner_reference(
