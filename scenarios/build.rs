@@ -3,7 +3,8 @@
 use std::{env, error::Error, fmt::Write, fs, path::Path};
 
 const MISSING_FLAG: &str = "simulations need `--cfg tokio_unstable`: add it to RUSTFLAGS. With `cargo install --git`, \
-     also install protoc (Debian: protobuf-compiler). A checkout needs neither, unless RUSTFLAGS is set.";
+     also install protoc (Debian: protobuf-compiler). A checkout needs neither, unless RUSTFLAGS or \
+     `target.*.rustflags` overrides its .cargo/config.toml.";
 
 fn main() -> Result<(), Box<dyn Error>> {
     if env::var_os("CARGO_CFG_TOKIO_UNSTABLE").is_none() {

@@ -63,7 +63,8 @@ pub(crate) fn describe_cron_error(text: &str) -> String {
             let mut alone = ["*"; 5];
             alone[at] = value;
             if alone.join(" ").parse::<Schedule>().is_err() {
-                return format!("correct the {name} field, {value:?} (its range is {range})");
+                let step = if value.contains('/') { "; write a step as */N or A-B/N" } else { "" };
+                return format!("correct the {name} field, {value:?} (its range is {range}{step})");
             }
         }
     }

@@ -39,7 +39,7 @@ impl fmt::Display for Explanation {
             None => {}
         }
         if let Some(rule) = self.rule {
-            writeln!(f, "  current task: {rule}")?;
+            writeln!(f, "  the operator's rule for this state: {rule}")?;
         }
         for note in &self.notes {
             writeln!(f, "note        {note}")?;

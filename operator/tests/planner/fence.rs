@@ -54,7 +54,7 @@ fn fencing_is_rejected_for_unknown_or_quorum_critical_members() {
             "want 1 on 3.5.21 bootstrapped
           demo-0 leader
           fenced demo-0",
-            "only 0 of 1 voters would be healthy, and quorum needs 1",
+            "only 0 of 1 voters would be healthy, and this step needs 1",
         ),
         (
             "want 3 on 3.5.21 bootstrapped
@@ -62,7 +62,7 @@ fn fencing_is_rejected_for_unknown_or_quorum_critical_members() {
           demo-1 voter
           demo-2 voter down
           fenced demo-1",
-            "only 1 of 3 voters would be healthy, and quorum needs 2",
+            "only 1 of 3 voters would be healthy, and this step needs 2",
         ),
         (
             "want 3 on 3.5.21 bootstrapped

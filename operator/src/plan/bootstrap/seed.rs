@@ -244,7 +244,7 @@ impl SeedPlanner<'_> {
 fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<String> {
     let advice = match class.filter(|it| !it.is_empty()) {
         Some(class) => format!("check that StorageClass {class} exists and can provision volumes"),
-        None => "it has no StorageClass, so it needs a matching PersistentVolume".to_owned(),
+        None => "it has no StorageClass, so it needs a default StorageClass or a matching PersistentVolume".to_owned(),
     };
     why.contains("unbound immediate PersistentVolumeClaims")
         .then(|| format!("PVC {claim} is not bound yet: {advice} ({why})"))

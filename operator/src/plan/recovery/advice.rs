@@ -151,7 +151,7 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
             "if the other voters cannot be brought back, recover from {member}, which has the \
-             newest data. To begin, {stop}"
+             newest data. In that case, first {stop}"
         ));
     }
     // The external member chooses this URL, and the user pastes the command into a shell.
@@ -251,7 +251,9 @@ fn advice_without_survivor(
         ),
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
-            format!("no voter with data answers. Bring one back, or {from_store}. Also, {steps}")
+            format!(
+                "no voter with data answers. Bring one back, or {from_store}. As an alternative with no newer data, {steps}"
+            )
         }
         Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
     };
