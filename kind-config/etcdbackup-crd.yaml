@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "29"
+    etcd.etcd.io/crd-revision: "30"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -164,8 +164,8 @@ spec:
                         type: string
                       forcePathStyle:
                         description: |-
-                          Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
-                          endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name. true or false.
+                          Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
+                          set. If `endpoint` is unset and the bucket name contains a dot, the path is always used. true or false.
                         nullable: true
                         type: boolean
                       kmsKeyId:
@@ -238,8 +238,8 @@ spec:
                 type: string
               clusterID:
                 description: |-
-                  ID of the etcd cluster at the time the backup was requested. A cluster with a different ID is never backed up
-                  instead.
+                  ID of the etcd cluster at the time the backup was requested. If the ID changes before the backup is taken, for
+                  example through a restore, the backup fails.
                 nullable: true
                 type: string
               compactRevision:
@@ -416,8 +416,8 @@ spec:
                         type: string
                       forcePathStyle:
                         description: |-
-                          Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
-                          endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name.
+                          Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
+                          set. If `endpoint` is unset and the bucket name contains a dot, the path is always used.
                         nullable: true
                         type: boolean
                       kmsKeyId:

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "29"
+    etcd.etcd.io/crd-revision: "30"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -127,8 +127,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   maxAge:
                     description: |-
-                      Age of the latest backup at which the BackedUp condition becomes False, for example `13h` or `90m`. Defaults to
-                      one hour after the second consecutive missed scheduled backup. A string.
+                      Maximum age of the latest backup, for example `13h` or `90m`. Beyond it, the BackedUp condition becomes False.
+                      If unset, BackedUp becomes False one hour after two scheduled backups in a row were missed. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   schedule:
@@ -241,8 +241,8 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           forcePathStyle:
                             description: |-
-                              Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
-                              endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name. true or false.
+                              Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
+                              set. If `endpoint` is unset and the bucket name contains a dot, the path is always used. true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           kmsKeyId:
@@ -293,8 +293,8 @@ spec:
                 properties:
                   join:
                     description: |-
-                      A running etcd cluster to migrate from, however it is managed. This cluster's members join it, and take over
-                      once you approve the removal of the external members. Ignored once the cluster has been bootstrapped.
+                      A running etcd cluster to migrate from. It can be managed by any tool. The new members join that cluster, and
+                      take over once you approve the removal of its old members. Ignored after this cluster has been bootstrapped.
                     nullable: true
                     properties:
                       endpoints:
@@ -454,8 +454,8 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               forcePathStyle:
                                 description: |-
-                                  Whether to use path-style URLs, with the bucket in the path instead of the host name. Defaults to true if an
-                                  endpoint is set. Without an endpoint, it is always true for a bucket with a dot in its name. true or false.
+                                  Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
+                                  set. If `endpoint` is unset and the bucket name contains a dot, the path is always used. true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               kmsKeyId:
@@ -502,7 +502,8 @@ spec:
                       to:
                         description: |-
                           Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
-                          whole backup is restored; with `latest`, so are all later writes that continuous backup has stored. A string or a number.
+                          whole backup is restored. If unset and `from` is `latest`, all later writes that continuous backup has stored
+                          are restored too. A string or a number.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -549,14 +550,14 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
                 description: |-
-                  Limits when healthy members may be restarted or defragmented. By default, at any time. Repairs and scaling are
-                  not restricted.
+                  Restricts the times at which the operator may restart or defragment healthy members. If unset, any time is
+                  allowed. Repairs and scaling are never restricted.
                 nullable: true
                 properties:
                   windows:
                     description: |-
-                      Windows in which maintenance may start. By default there are none, and each operation needs an approval
-                      annotation. A list.
+                      Time windows in which the operator may start to restart or defragment healthy members. If the list is empty (the
+                      default), the user must approve each such operation with an annotation. A list.
                     items:
                       description: A recurring maintenance window. An object.
                       properties:
@@ -578,8 +579,8 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               networkPolicy:
                 description: |-
-                  Creates a NetworkPolicy that allows only members to reach the peer port, and only the listed sources to reach
-                  the other ports. If unset, none is created. An object.
+                  If set, the operator creates a NetworkPolicy. Only members may then reach the peer port. `clientsFrom` and
+                  `metricsFrom` list the sources that may reach the client and metrics ports. An object.
                 nullable: true
                 properties:
                   clientsFrom:
@@ -774,8 +775,8 @@ spec:
                     type: object
                   heartbeatIntervalMs:
                     description: >-
-                      Heartbeat interval in milliseconds; about the round-trip time between members.
-                      A number.
+                      Heartbeat interval in milliseconds. Set it to about the round-trip time between
+                      members. A number.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   logLevel:
@@ -810,8 +811,8 @@ spec:
                 properties:
                   affinity:
                     description: >-
-                      Affinity of the member pods. Unless it has a podAntiAffinity, members prefer
-                      nodes that run no other member.
+                      Affinity of the member pods. If podAntiAffinity is unset, members prefer to run
+                      on different nodes.
                     properties:
                       nodeAffinity:
                         properties:
@@ -1317,8 +1318,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   securityContext:
                     description: |-
-                      Security context of the member pods. By default, etcd runs as user and group 65532. A value here replaces those
-                      IDs, so `{}` lets the platform assign them, as OpenShift requires.
+                      Security context of the member pods. By default, etcd runs as user and group 65532. Setting this field removes
+                      that default. On OpenShift, set it to `{}` so that the platform can assign the IDs.
                     properties:
                       appArmorProfile:
                         properties:
@@ -1416,9 +1417,9 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   spec:
                     description: |-
-                      Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. A container named `etcd`
-                      adds env, envFrom, lifecycle and volumeMounts to the etcd container. Containers can mount the data volume under
-                      the name `data`. etcd ignores ETCD_* variables, including those from envFrom: use spec.options.
+                      Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. To add env, envFrom,
+                      lifecycle or volumeMounts to the etcd container, list a container named `etcd`. To mount the data volume, use
+                      the volume name `data`. etcd ignores ETCD_* variables, even from envFrom: use spec.options instead.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tolerations:
@@ -1569,8 +1570,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   size:
                     description: |-
-                      Size of each volume. It can be increased if the StorageClass allows volume expansion. Members then restart one
-                      at a time to raise the quota, unless spec.options.quotaBackendBytes is set. A string.
+                      Size of each volume. It can be increased if the StorageClass allows volume expansion. After an increase, members
+                      restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set. A string.
                     x-kubernetes-preserve-unknown-fields: true
                   storageClassName:
                     description: >-
@@ -1608,7 +1609,7 @@ spec:
                           issuer. A string.
                         x-kubernetes-preserve-unknown-fields: true
                       kind:
-                        description: "`Issuer`, in the namespace of the cluster, `ClusterIssuer`, or the kind of an external issuer. A string."
+                        description: "Kind of the issuer: `Issuer` (in the cluster's namespace), `ClusterIssuer`, or the kind of an external issuer. A string."
                         x-kubernetes-preserve-unknown-fields: true
                       name:
                         description: Name of the issuer. A string.
@@ -1631,9 +1632,9 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   trustIssuerForClients:
                     description: |-
-                      Whether to accept client certificates signed by the issuer, or by the CA of `secretRef`. Any holder of such a
-                      certificate then has full access, or the permissions of the user named in its common name. Defaults to false,
-                      except in clusters that already accept them. true or false.
+                      Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. If
+                      true, any such certificate grants full access, or the permissions of the user named in its common name. Defaults
+                      to false, but to true for existing clusters that already accept these certificates. true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
@@ -1662,8 +1663,8 @@ spec:
                         type: boolean
                       since:
                         description: >-
-                          Earliest time available for point-in-time recovery, unless it has since left
-                          the `keep` window.
+                          Earliest time available for point-in-time recovery. Times older than `keep` may
+                          no longer be available.
                         format: date-time
                         nullable: true
                         type: string
@@ -1692,7 +1693,7 @@ spec:
                         nullable: true
                         type: boolean
                       scheduled:
-                        description: Most recent scheduled time for which a drill was started.
+                        description: Scheduled start time of the most recently started restore test (drill).
                         format: date-time
                         nullable: true
                         type: string
@@ -1712,12 +1713,12 @@ spec:
                     nullable: true
                     type: integer
                   scheduled:
-                    description: Most recent scheduled time for which a backup was started.
+                    description: Scheduled start time of the most recently started scheduled backup.
                     format: date-time
                     nullable: true
                     type: string
                   time:
-                    description: Time as of which the latest backup has the cluster's data.
+                    description: Point in time that the data in the latest backup reflects.
                     format: date-time
                     nullable: true
                     type: string
@@ -1786,8 +1787,8 @@ spec:
                 type: array
               guest:
                 description: |-
-                  Whether the members have joined an external etcd cluster. Its external members also hold the data and can
-                  continue on their own, until the user approves their removal.
+                  True while this cluster's members are part of an etcd cluster that they joined (`spec.bootstrap.join`). Until
+                  the user approves their removal, the original members also hold the data and could continue alone.
                 type: boolean
               keptVolumes:
                 description: |-
@@ -1801,14 +1802,16 @@ spec:
                 nullable: true
                 type: string
               loggedRevision:
-                description: "While quorum is lost: the last revision in the continuous backup."
+                description: >-
+                  Last etcd revision that continuous backup has stored. Set only while quorum is
+                  lost.
                 format: int64
                 nullable: true
                 type: integer
               lostAtIndex:
                 description: |-
-                  While quorum is lost: the highest committed Raft index known to any member. It distinguishes one outage from the
-                  next.
+                  Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses the index to
+                  tell one outage from the next.
                 format: int64
                 minimum: 0.0
                 nullable: true
@@ -1820,8 +1823,8 @@ spec:
                   properties:
                     beganAgain:
                       description: |-
-                        Set only by earlier releases, for a member that lost its data and bootstrapped an empty cluster. The operator
-                        ignores the member's responses until it is replaced.
+                        Whether the member lost its data and then bootstrapped a separate, empty cluster. The operator ignores such a
+                        member's responses until the member is replaced. Only earlier operator releases set this field.
                       type: boolean
                     dbSize:
                       description: Size of the member's database in bytes, accurate to within 10%.
@@ -1895,18 +1898,26 @@ spec:
                 nullable: true
                 type: integer
               pendingApprovals:
-                description: Annotations that the conditions ask the user to set, the recommended one first.
+                description: >-
+                  Annotations with which the user can approve what the operator is waiting to do.
+                  The recommended one is first.
                 items:
-                  description: An annotation with which the user can approve a step.
+                  description: >-
+                    An annotation that the user can set to approve an action, such as a quorum
+                    recovery, that the operator waits for.
                   properties:
                     annotation:
                       description: Key of the annotation.
                       type: string
                     reason:
-                      description: Reason of the condition that explains the step.
+                      description: >-
+                        The `reason` of the status condition that explains what this annotation
+                        approves.
                       type: string
                     value:
-                      description: Value to give the annotation. Absent if the value must be the current time.
+                      description: >-
+                        Value to set the annotation to. If absent, set the annotation to the current
+                        time.
                       nullable: true
                       type: string
                   required:
@@ -1936,8 +1947,8 @@ spec:
                 type: integer
               recoveredAt:
                 description: >-
-                  Time of the last quorum recovery. Older backups may contain writes that the
-                  cluster no longer has.
+                  Time of the last quorum recovery. Backups taken before this time may contain
+                  writes that the recovery lost.
                 format: date-time
                 nullable: true
                 type: string
@@ -1965,8 +1976,8 @@ spec:
                     type: string
                   message:
                     description: |-
-                      Reason why the request is blocked or rejected, or why the last attempt failed. After a restore, lists the
-                      backups that were skipped.
+                      Details about the restore: why the request is blocked or rejected, or why the last attempt failed. After a
+                      completed restore, the message lists any backups that had to be skipped.
                     nullable: true
                     type: string
                   phase:
@@ -1991,22 +2002,22 @@ spec:
                     nullable: true
                     type: string
                   revision:
-                    description: The last revision of the backed-up cluster that was restored.
+                    description: Revision of the original cluster up to which the data was restored.
                     format: int64
                     nullable: true
                     type: integer
                   time:
                     description: >-
-                      The restored data has every write that was acknowledged before this time.
-                      Absent if the source does not record times.
+                      Time up to which the restored data has every acknowledged write. Absent if the
+                      restore source records no times.
                     format: date-time
                     nullable: true
                     type: string
                 type: object
               retentionPolicy:
                 description: |-
-                  Whether volumes are kept or deleted when their cluster is deleted. The volume of a removed member is always deleted,
-                  because the remaining members have all committed data. Volumes left out of a quorum recovery are kept.
+                  Whether volumes are kept or deleted when their cluster is deleted. Under either policy, removing a member deletes
+                  its volume (the other members have all committed data), and a quorum recovery keeps the dropped members' volumes.
                 enum:
                 - Retain
                 - Delete
@@ -2018,8 +2029,8 @@ spec:
                 type: string
               settledRecoveries:
                 description: >-
-                  Number of the last quorum recovery for which the operator has retained the old
-                  volumes of the other members.
+                  Value of `recoveries` when the operator last finished retaining the volumes of
+                  members dropped by a recovery.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -2035,8 +2046,8 @@ spec:
                     type: string
                   notAfter:
                     description: |-
-                      Expiry time of the server certificate, or of a client or peer certificate whose renewal is overdue. The operator
-                      renews its own certificates four months before they expire.
+                      Expiry time of the server certificate. If renewal of a client or peer certificate is overdue, this may be that
+                      certificate's expiry time instead. The operator renews the certificates it issues four months before expiry.
                     format: date-time
                     nullable: true
                     type: string
@@ -2051,8 +2062,8 @@ spec:
                 type: object
               unusedApprovals:
                 description: >-
-                  Number of recovery approvals that were ignored because the outage had already
-                  ended.
+                  Number of times that the user approved a quorum recovery that did not run,
+                  because the outage had already ended.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -2061,7 +2072,9 @@ spec:
                 nullable: true
                 type: string
               volumeSize:
-                description: Requested size of the volumes; the largest, where they differ.
+                description: >-
+                  Requested size of each member's volume. If the sizes differ, this is the
+                  largest.
                 type: string
             type: object
         title: EtcdCluster
