@@ -70,8 +70,9 @@ pub async fn restore_with_timeout(
         ))
     })?;
     let prompt = format!(
-        "{name} in {}{to}. The operator backs up the current data first. Writes after that backup \
-         are lost, and the cluster is unavailable until the restore finishes",
+        "{name} in {}{to}. The operator first takes a safety backup of the current data. Writes \
+         after the safety backup are lost, and the cluster is unavailable until the restore \
+         finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -81,7 +82,7 @@ pub async fn restore_with_timeout(
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.format_plugin_command("status", name);
     Ok(format!(
-        "the operator accepted the restore of {name}. Run {status} to follow the progress. To undo the restore, restore the backup that the operator takes first\n"
+        "the operator accepted the restore of {name}. Run {status} to follow the progress. To undo the restore, restore the safety backup\n"
     ))
 }
 

@@ -92,7 +92,9 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
     let because = failing
         .map_or_else(String::new, |why| format!("; a newer backup has not completed: {why}"));
     let Some(name) = latest.name else {
-        let message = format!("there is no backup of this cluster yet{because}");
+        let is_normal = because.is_empty() && now < until;
+        let note = if is_normal { ", which is normal for a new cluster" } else { because.as_str() };
+        let message = format!("there is no backup of this cluster yet{note}");
         return Some((false, "NeverYet", message));
     };
     if now < until {

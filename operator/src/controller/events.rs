@@ -28,7 +28,7 @@ pub(super) async fn report_action(
     let namespace = &identity.namespace;
     info!(namespace, cluster = identity.name, member, %action, "changed the cluster");
     let pod = member.map(|member| pod_reference(identity, &member));
-    let (reason, note) = (action.event_reason(), action.to_string());
+    let (reason, note) = (action.event_reason(), action.describe_finished(identity));
     publish_event(context, cluster, EventType::Normal, reason, note, pod).await;
 }
 

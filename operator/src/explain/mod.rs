@@ -124,6 +124,7 @@ impl Explanation {
             let voters = gate.voter_count();
             QuorumSummary { voters, healthy: gate.healthy_count(), quorum: quorum_size(voters) }
         });
+        let (next, waiting) = next_steps_and_wait_reason(desired, observed, plan);
         Self {
             cluster: format!("{}/{}", identity.namespace, identity.name),
             size: desired.size,
@@ -141,11 +142,8 @@ impl Explanation {
             },
             members: summarize_members(desired, observed),
             gate,
-            next: next_steps(desired, observed, plan),
-            waiting: plan.waiting.as_ref().map(|waiting| WaitReason {
-                reason: waiting.reason(),
-                message: waiting.to_string(),
-            }),
+            next,
+            waiting,
             rule: plan.rule,
             notes: collect_notes(desired, observed, plan),
         }
@@ -263,6 +261,32 @@ fn describe_pvc(observed: &Observed, ordinal: u32) -> String {
     }
 }
 
+fn next_steps_and_wait_reason(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+) -> (Vec<String>, Option<WaitReason>) {
+    let next = next_steps(desired, observed, plan);
+    // The controller does not plan for a new cluster until its certificates exist.
+    let is_new = observed.status.cluster_id.is_none() && !desired.deleting;
+    if is_new && lacks_certificates(desired) && !next.is_empty() {
+        let message = "the cluster cannot be created until it has certificates".to_owned();
+        return (Vec::new(), Some(WaitReason { reason: "CertificateAwaited", message }));
+    }
+    let waiting = match &plan.waiting {
+        Some(it) => Some(WaitReason { reason: it.reason(), message: it.to_string() }),
+        None if plan.on_hold.is_some() => {
+            Some(WaitReason { reason: "Paused", message: "the cluster is paused".to_owned() })
+        }
+        None => None,
+    };
+    (next, waiting)
+}
+
+fn lacks_certificates(desired: &Desired) -> bool {
+    desired.tls.is_some() && desired.accepted.is_none()
+}
+
 fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut next: Vec<String> = plan.tasks.iter().map(ToString::to_string).collect();
     next.extend(plan.seeding.as_ref().map(ToString::to_string));
@@ -280,7 +304,7 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
             next.push(format!("scale StatefulSet {name} from {from} to {replicas} pods"));
         }
     }
-    next.extend(plan.action.as_ref().map(ToString::to_string));
+    next.extend(plan.action.as_ref().map(|it| it.describe(&desired.identity)));
     next
 }
 
@@ -299,7 +323,8 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
     if desired.paused {
         let describe = |next| format!(". Without the pause, the operator would {next}");
-        let next = plan.on_hold.as_ref().map(describe).unwrap_or_default();
+        let next = plan.on_hold.as_ref().map(|it| it.describe(&desired.identity));
+        let next = next.map(describe).unwrap_or_default();
         notes.push(format!(
             "the cluster is paused: the operator changes no members until you remove the \
              annotation {PAUSED_ANNOTATION}{next}"
@@ -323,7 +348,6 @@ fn skipped_check_notes(
     observed: &Observed,
 ) -> impl Iterator<Item = &'static str> {
     let is_outdated = observed.pods.values().any(|pod| pod.rendering < RENDERING_VERSION);
-    let lacks_certificates = desired.tls.is_some() && desired.accepted.is_none();
     let is_one_corrupt = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
     let notes = [
         (
@@ -337,9 +361,8 @@ fn skipped_check_notes(
              at a time. This command cannot tell whether it is this cluster's turn",
         ),
         (
-            lacks_certificates,
-            "the cluster has no certificates yet; the operator first issues them or waits for \
-             them to be signed",
+            lacks_certificates(desired),
+            "the cluster has no certificates yet. If this lasts, the conditions say why",
         ),
     ];
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))

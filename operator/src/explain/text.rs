@@ -35,10 +35,10 @@ impl fmt::Display for Explanation {
         }
         match &self.waiting {
             Some(waiting) => writeln!(f, "  waiting: {} ({})", waiting.message, waiting.reason)?,
-            None if self.next.is_empty() => writeln!(f, "  nothing: the cluster matches its spec")?,
+            None if self.next.is_empty() => writeln!(f, "  nothing: the members match the spec")?,
             None => {}
         }
-        if let Some(rule) = self.rule {
+        if let Some(rule) = self.rule.filter(|_| !self.next.is_empty()) {
             writeln!(f, "  the operator's rule for this state: {rule}")?;
         }
         for note in &self.notes {
@@ -63,7 +63,11 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSummary) -> fmt::Resu
         Some(false) => ", NOT healthy",
         None => "",
     };
-    writeln!(f, "  {}  {}{health}, ID {id}", member.name, member.role)?;
+    if member.role == "unknown" {
+        writeln!(f, "  {}  role and ID unknown (etcd needs quorum to report them)", member.name)?;
+    } else {
+        writeln!(f, "  {}  {}{health}, ID {id}", member.name, member.role)?;
+    }
     writeln!(f, "    status  {}", member.says)?;
     writeln!(f, "    pod     {}", member.pod)?;
     writeln!(f, "    volume  {}", member.volume)?;

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::DataLoss;
-use crate::api::version::EtcdVersion;
+use crate::{api::version::EtcdVersion, cluster::identity::ClusterIdentity};
 
 /// A change to the cluster. A plan has at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -244,7 +244,20 @@ impl fmt::Display for RestartReason {
 }
 
 impl Action {
-    fn fmt_maintenance_action(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Describes the action for users. Unlike `Display`, it refers to members by name instead of by ordinal.
+    pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
+        let name = |ordinal: u32| identity.member_name(ordinal);
+        let mut text = String::new();
+        self.write_text(&mut text, &name).expect("writing to a String cannot fail");
+        text
+    }
+
+    /// Describes the action after it has succeeded.
+    pub(crate) fn describe_finished(&self, identity: &ClusterIdentity) -> String {
+        format!("finished step: {}", self.describe(identity))
+    }
+
+    fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {
         use Action::*;
         match self {
             DisarmAlarm { id: 0 } => {
@@ -253,7 +266,7 @@ impl Action {
             DisarmAlarm { id } => {
                 write!(f, "disarm the CORRUPT alarm of {id:x}, whose cause is gone")
             }
-            Defragment { ordinal, .. } => write!(f, "defragment the database of member {ordinal}"),
+            Defragment { .. } => write!(f, "defragment the database of member {member}"),
             EnableDowngrade { to } => {
                 write!(f, "enable the downgrade to etcd {}.{}", to.major, to.minor)
             }
@@ -267,15 +280,14 @@ impl Action {
             _ => f.write_str(self.event_reason()),
         }
     }
-}
 
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_text(&self, f: &mut dyn fmt::Write, name: &dyn Fn(u32) -> String) -> fmt::Result {
+        let member = self.ordinal().map(name).unwrap_or_default();
         match self {
-            Self::AddLearner { ordinal } => write!(f, "add member {ordinal} as learner"),
-            Self::Promote { ordinal, .. } => write!(f, "promote member {ordinal}"),
-            Self::MoveLeader { from, to, .. } => {
-                write!(f, "move leadership from member {from} to member {to}")
+            Self::AddLearner { .. } => write!(f, "add member {member} as learner"),
+            Self::Promote { .. } => write!(f, "promote member {member}"),
+            Self::MoveLeader { to, .. } => {
+                write!(f, "move leadership from member {member} to member {}", name(*to))
             }
             Self::PassLeadership { from, to, .. } => {
                 write!(f, "move leadership from {from} to {to}")
@@ -283,48 +295,53 @@ impl fmt::Display for Action {
             Self::RemoveOther { id, name } => {
                 write!(f, "remove external member {name} ({id:x}), as requested by the annotation")
             }
-            Self::RemoveMember { ordinal, why: RemovalReason::ScaleDown, .. } => {
-                write!(f, "remove member {ordinal}")
+            Self::RemoveMember { why: RemovalReason::ScaleDown, .. } => {
+                write!(f, "remove member {member}")
             }
-            Self::RemoveMember { ordinal, why: RemovalReason::LearnerLate, .. } => {
-                write!(f, "remove learner {ordinal}, which missed its deadline")
+            Self::RemoveMember { why: RemovalReason::LearnerLate, .. } => {
+                write!(f, "remove learner {member}, which missed its deadline")
             }
-            Self::RemoveMember { ordinal, why: RemovalReason::LearnerMisled, .. } => {
+            Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => {
                 write!(
                     f,
-                    "remove learner {ordinal}, which started with the ID of the previous member"
+                    "remove learner {member}, which started with the ID of the previous member"
                 )
             }
-            Self::RemoveMember { ordinal, why: RemovalReason::DataLost(loss), .. } => {
-                write!(f, "remove member {ordinal} to replace it: {loss}")
+            Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
+                write!(f, "remove member {member} to replace it: {loss}")
             }
-            Self::UpdatePeerUrl { ordinal, secure, .. } => {
+            Self::UpdatePeerUrl { secure, .. } => {
                 let how = if *secure { "TLS" } else { "plain HTTP" };
-                write!(f, "switch the peer URL of member {ordinal} to {how}")
+                write!(f, "switch the peer URL of member {member} to {how}")
             }
-            Self::RestartPod { ordinal, why, .. } => {
-                write!(f, "restart the pod of member {ordinal}: {why}")
+            Self::RestartPod { why, .. } => {
+                write!(f, "restart the pod of member {member}: {why}")
             }
-            Self::UpdateImage { ordinal, .. } => write!(
+            Self::UpdateImage { .. } => write!(
                 f,
-                "update the image of the pod of member {ordinal} in place, because recreating \
+                "update the image of the pod of member {member} in place, because recreating \
                  the pod would delete its volume"
             ),
-            Self::WakeKubelet { ordinal, .. } => write!(
-                f,
-                "trigger a resync of the pod of member {ordinal}: its volume is bound now"
-            ),
-            Self::GrowVolume { ordinal, size, .. } => {
-                write!(f, "grow the volume of member {ordinal} to {size}")
+            Self::WakeKubelet { .. } => {
+                write!(f, "trigger a resync of the pod of member {member}: its volume is bound now")
             }
-            Self::DeleteClaim { ordinal, .. } => write!(f, "delete the volume of member {ordinal}"),
-            Self::KeepVolume { ordinal, volume, .. } => write!(
+            Self::GrowVolume { size, .. } => {
+                write!(f, "grow the volume of member {member} to {size}")
+            }
+            Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
+            Self::KeepVolume { volume, .. } => write!(
                 f,
-                "keep volume {volume} of the former member {ordinal}, which may hold the only \
+                "keep volume {volume} of the former member {member}, which may hold the only \
                  copy of some writes; when it is no longer needed, set its \
                  persistentVolumeReclaimPolicy to Delete"
             ),
-            other => other.fmt_maintenance_action(f),
+            other => other.fmt_maintenance_action(f, &member),
         }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_text(f, &|ordinal: u32| ordinal.to_string())
     }
 }

@@ -219,7 +219,7 @@ impl Waiting {
             Self::QuorumLost { loss, advice } => (
                 "QuorumLost",
                 Fault,
-                message!("quorum is permanently lost: {loss}. What to do: {advice}"),
+                message!("quorum will not return by itself: {loss}. What to do: {advice}"),
             ),
             Self::Recovering { member, trouble } => (
                 "Recovering",

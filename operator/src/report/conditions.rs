@@ -11,7 +11,7 @@ use crate::{
     api::{
         BACKED_UP, CERTIFICATES_VALID, Defragmentation, PAUSED_ANNOTATION, Phase,
         REASON_BOOTSTRAPPING, REASON_JOINING, REASON_MOVED_OUT, REASON_QUORUM_LOST,
-        REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED,
+        REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
     },
     backup,
     etcd::{MemberStatusResponse, exit_cause::ExitCause},
@@ -19,7 +19,7 @@ use crate::{
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
     plan,
-    plan::{Gate, Plan, Waiting},
+    plan::{Action, Gate, Plan, Waiting},
     tls::CertificatesState,
     validate::Desired,
 };
@@ -43,7 +43,13 @@ pub(super) fn compute_conditions(
     let ready = match problem.filter(|_| is_running) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
-            new_condition(READY, false, "Resizing", "volumes are being resized")
+            let is_held = matches!(plan.on_hold, Some(Action::GrowVolume { .. }));
+            let message = if is_held {
+                "resizing the volumes waits because the cluster is paused"
+            } else {
+                "volumes are being resized"
+            };
+            new_condition(READY, false, "Resizing", message)
         }
         None => match &plan.waiting {
             Some(waiting @ Waiting::OthersStay { .. }) => {
@@ -65,7 +71,13 @@ pub(super) fn compute_conditions(
                      window: see the condition Progressing";
                 Condition { message: message.to_owned(), ..ready_condition(phase, true) }
             }
-            _ => ready_condition(phase, available.status == "True"),
+            _ => {
+                let mut ready = ready_condition(phase, available.status == "True");
+                if let Some(message) = paused_or_restoring_message(desired, observed, plan, phase) {
+                    message.clone_into(&mut ready.message);
+                }
+                ready
+            }
         },
     };
     let mut all = vec![
@@ -149,6 +161,35 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     };
     let holds = phase == Phase::Stopped || phase == Phase::Running && available;
     new_condition(READY, holds, &format!("{phase:?}"), message)
+}
+
+/// Returns the message for `Ready` where the phase alone would mislead: a restore has the phase `Creating`, and a paused
+/// cluster has the phase of a change that is not being made.
+fn paused_or_restoring_message(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    phase: Phase,
+) -> Option<&'static str> {
+    // The restore counts as completed once the first member serves, while the others still have to join.
+    let restore = observed.status.restore.as_ref().map(|it| it.phase);
+    let is_restoring = matches!(plan.waiting, Some(Waiting::Restoring { .. }))
+        || matches!(restore, Some(RestorePhase::Restoring | RestorePhase::Completed));
+    let is_reverting = matches!(restore, Some(RestorePhase::Reverting));
+    Some(match (phase, desired.paused) {
+        (Phase::Creating, false) if is_reverting => "the restore is being reverted",
+        (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
+        (Phase::Creating, true) if is_restoring => {
+            "the restore waits because the cluster is paused"
+        }
+        (Phase::Creating, true) => "creating the members waits because the cluster is paused",
+        (Phase::Scaling, true) => "adding or removing members waits because the cluster is paused",
+        (Phase::Upgrading, true) => "restarting the members waits because the cluster is paused",
+        (Phase::Running, true) if plan.on_hold.is_some() => {
+            "a change waits because the cluster is paused: see the condition Progressing"
+        }
+        _ => return None,
+    })
 }
 
 /// Whether the cluster counts as stopped. Requires that `spec.size` is 0 and that no member still keeps its data on a
@@ -268,17 +309,20 @@ const COMPACT_COMMAND: &str =
 
 fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome) -> Condition {
     if desired.paused && !desired.deleting {
-        return paused_condition(plan);
+        return paused_condition(desired, plan);
     }
+    let identity = &desired.identity;
     let busy = |reason: &str, message: String| new_condition(PROGRESSING, true, reason, message);
     match (outcome, &plan.waiting) {
         (ActionOutcome::NotNow { action, why }, _) => {
-            busy(why.label(), format!("trying to {action}: {why}"))
+            busy(why.label(), format!("trying to {}: {why}", action.describe(identity)))
         }
-        (ActionOutcome::Done(action), _) => busy(action.event_reason(), action.to_string()),
+        (ActionOutcome::Done(action), _) => {
+            busy(action.event_reason(), action.describe_finished(identity))
+        }
         (ActionOutcome::Nothing, Some(waiting)) => busy(waiting.reason(), waiting.to_string()),
         (ActionOutcome::Nothing, None) => match &plan.action {
-            Some(next) => busy(next.event_reason(), format!("about to {next}")),
+            Some(it) => busy(it.event_reason(), format!("about to {}", it.describe(identity))),
             None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
         },
     }
@@ -286,8 +330,9 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
 
 /// Computes `Progressing` for a paused cluster. The message names the next action, so that the user can decide whether
 /// to resume.
-fn paused_condition(plan: &Plan) -> Condition {
-    let next = plan.on_hold.as_ref().map(|next| format!("the operator would {next}"));
+fn paused_condition(desired: &Desired, plan: &Plan) -> Condition {
+    let next = plan.on_hold.as_ref().map(|next| next.describe(&desired.identity));
+    let next = next.map(|next| format!("the operator would {next}"));
     let next = next.or_else(|| plan.waiting.as_ref().map(ToString::to_string));
     let message = format!(
         "the cluster is paused: the operator changes no members until you remove the annotation \

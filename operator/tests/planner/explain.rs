@@ -23,7 +23,7 @@ fn it_shows_the_gate_and_the_next_step() {
         "spec        3 members of etcd 3.5.21",
         "quorum      1 of 1 voters healthy, 1 needed: no further failure tolerated",
         "  demo-0  voter, healthy",
-        "  add member 1 as learner",
+        "  add member demo-1 as learner",
     ] {
         assert!(text.contains(line), "{line} in\n{text}");
     }
@@ -42,6 +42,8 @@ fn it_says_why_nothing_more_is_done() {
     assert!(text.contains(&waiting.message), "{text}");
     assert!(text.contains("2 needed: no further failure tolerated"), "{text}");
     assert!(text.contains("demo-2  voter, NOT healthy"), "{text}");
+    let text = Explanation { next: Vec::new(), rule: Some("a rule"), ..explanation }.to_string();
+    assert!(!text.contains("a rule"), "{text}");
 }
 
 #[test]
@@ -58,6 +60,7 @@ fn what_cannot_be_reached_is_unknown_and_the_status_speaks() {
     for line in [
         "membership  unknown",
         "quorum      unknown",
+        "demo-0  role and ID unknown",
         "no member could be reached from here",
         "last status written by the operator: Creating, 2 healthy voters",
     ] {

@@ -70,7 +70,9 @@ fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     let (desired, mut observed) = with_survivor(9);
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert_eq!(approvals, [RECOVERY_APPROVAL]);
-    assert!(message.contains("it has revision 9, the backup store 7"), "{message}");
+    assert!(message.contains("its revision 9 is newer than the backup store's 7"), "{message}");
+    let (message, _) = message_and_approvals(&desired, &with_survivor(7).1);
+    assert!(message.contains("the same revision as the backup store, 7"), "{message}");
 
     enable_continuous_backup(&mut observed, Some(10));
     assert_eq!(message_and_approvals(&desired, &observed).1, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);

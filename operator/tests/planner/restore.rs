@@ -61,6 +61,9 @@ fn no_member_starts_before_its_data_is_restored() {
         let plan = plan(&desired, &observed, NOW);
         assert_eq!((plan.replicas, &plan.config), (None, &None));
         assert!(matches!(plan.waiting, Some(Waiting::Restoring { .. })));
+        let told = report::compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
+        let ready = told.conditions.iter().find(|it| it.type_ == report::READY).expect("Ready");
+        assert_eq!(ready.message, "the cluster is being restored from a backup");
         plan.restoring
     };
     assert_eq!(step(None), Some(RestoreStep::Fetch));

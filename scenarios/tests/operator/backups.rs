@@ -149,6 +149,7 @@ fn backed_up_condition_turns_false_when_no_backup_succeeds() {
         create_cluster_with_backup_volume(&stage, 1, json!({"backup": options})).await;
         let backed_up = async || stage.condition("BackedUp").await;
         assert_eq!(backed_up().await.1, "NeverYet");
+        assert!(backed_up().await.2.contains("normal for a new cluster"));
         sleep(Duration::from_secs(40 * 60)).await;
         assert_eq!(backed_up().await.1, "Fresh");
         let files = backup_volume_files(&stage).await;

@@ -86,7 +86,7 @@ impl CertificateReconciler<'_> {
         let certificate = match self.ensure_certificate_resource(issuer).await {
             Ok(certificate) => certificate,
             Err(CertificateError::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
-                let why = "spec.tls.issuerRef is set, but cert-manager is not installed";
+                let why = "issuerRef is set, but cert-manager is not installed";
                 return Ok(IssuanceResult::from_error(why.to_owned()));
             }
             // Members keep their current certificate.

@@ -226,9 +226,9 @@ impl SeedPlanner<'_> {
         if pod.terminating {
             return Some(format!("{name} is being deleted"));
         }
-        let why = pod.trouble.as_ref()?;
+        let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
-            Some(class) if claim.class != self.desired.storage_class => format!(
+            Some(class) if may_be_wrong_class(class, wanted, why) => format!(
                 "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that class is wrong, delete the PVC"
             ),
             _ => {
@@ -237,6 +237,11 @@ impl SeedPlanner<'_> {
             }
         })
     }
+}
+
+/// Whether the scheduler's message `why` is about volumes, and the spec names a StorageClass other than the PVC's `class`.
+fn may_be_wrong_class(class: &str, wanted: Option<&str>, why: &str) -> bool {
+    wanted.is_some_and(|it| it != class) && why.to_lowercase().contains("volume")
 }
 
 /// If the scheduler's message `why` reports an unbound PVC, returns advice that names the StorageClass to check. `why`
@@ -252,7 +257,7 @@ fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use super::unbound_claim_message;
+    use super::{may_be_wrong_class, unbound_claim_message};
 
     #[test]
     fn an_unbound_pvc_is_reported_with_its_storage_class() {
@@ -262,5 +267,8 @@ mod tests {
         assert!(message(Some("fast")).starts_with(headline));
         assert!(message(None).contains("has no StorageClass"));
         assert_eq!(unbound_claim_message("data-0", Some("fast"), "Insufficient memory"), None);
+        assert!(may_be_wrong_class("typo", Some("fast"), why));
+        assert!(!may_be_wrong_class("typo", Some("fast"), "Insufficient memory"));
+        assert!(!may_be_wrong_class("standard", None, why));
     }
 }

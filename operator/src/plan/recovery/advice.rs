@@ -299,8 +299,12 @@ fn advice_with_survivor(
         _ if !is_archived_revision_known(observed) => {
             " (the continuous backup may have more: its pod does not answer)".to_owned()
         }
+        (Some(revision), Some(stored)) if revision == stored => {
+            format!(" (it has the same revision as the backup store, {stored})")
+        }
         (Some(revision), Some(stored)) => {
-            format!(" (it has revision {revision}, the backup store {stored})")
+            let age = if revision > stored { "newer" } else { "older" };
+            format!(" (its revision {revision} is {age} than the backup store's {stored})")
         }
         (None, Some(stored)) => {
             format!(" (its revision is unknown; the backup store has {stored})")
