@@ -34,7 +34,7 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     for (ordinal, claim) in &observed.left {
         let name = identity.pvc_name(*ordinal);
         match &claim.data_of {
-            // The PVC of a new member is annotated one reconcile late. A majority has every acknowledged write.
+            // A new member's PVC is annotated only once the member answers. A majority has every acknowledged write.
             None if annotated > observed.left.len() / 2 => {
                 return Some(format!(
                     "{name} does not record which member's data it holds, probably because that \

@@ -40,9 +40,9 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
     let kube_args =
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
     match (options.world, &options.kube.operator, kube_args.first()) {
-        (WorldKind::Sim, ..) => {
-            Err(bad_input("--adapter runs an operator in real time: remove `--world sim`"))
-        }
+        (WorldKind::Sim, ..) => Err(bad_input(
+            "--adapter runs an operator in real time, not virtual time: remove `--world sim`",
+        )),
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input(
             "on a real cluster, --adapter tests the operator that is already deployed: remove \

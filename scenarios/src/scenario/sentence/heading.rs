@@ -59,7 +59,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     header_line_without_args(
         "the quota follows the volumes",
         "the database quota follows the volume size, starting at 256 MiB; without this line it \
-         is fixed at 2 GiB",
+         is fixed",
         Statement::QuotaFollows,
     ),
     header_line_without_args(
