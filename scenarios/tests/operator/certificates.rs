@@ -87,7 +87,7 @@ fn cluster_keeps_running_while_the_user_certificate_is_missing_or_invalid() {
         stage.until_ready(1).await;
         let brought = json!({"tls": {"secretRef": {"name": "own"}}});
         stage.edit(brought).await;
-        stage.wait_for_certificates_condition("False", "Secret own is not there").await;
+        stage.wait_for_certificates_condition("False", "Secret own does not exist").await;
         stage.scale(3).await;
         stage.until_ready(3).await;
 

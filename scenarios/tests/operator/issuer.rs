@@ -47,7 +47,7 @@ fn new_cluster_waits_for_its_certificate_and_names_the_issuer() {
         stage.sim.world.install_cert_manager().expect("installed");
         stage
             .until("the Issuer is reported as missing", || {
-                says("for Issuer company yet", "CertificateAwaited")
+                says("with Issuer company yet", "CertificateAwaited")
             })
             .await;
         create_issuer(&stage).await;
