@@ -25,7 +25,7 @@ impl Invariant for AvailableIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "etcd-io/etcd-operator #358, cozystack #367"
+        "the bug reports etcd-io/etcd-operator #358 and cozystack #367"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -51,7 +51,7 @@ impl Invariant for BackupsMatchMetadata {
     }
 
     fn source(&self) -> &'static str {
-        "this project's own guarantee"
+        "a guarantee of this project"
     }
 
     fn allow_for(&mut self, damage: DamageKind) -> bool {

@@ -54,7 +54,7 @@ pub trait Invariant {
     /// Returns the rule's name, as it appears in reports.
     fn name(&self) -> &'static str;
 
-    /// Returns a short citation of the rule's source.
+    /// Returns a short citation of the rule's source: a noun phrase that completes "this rule is based on".
     fn source(&self) -> &'static str;
 
     /// Checks the next observation. Returns a description of the violation, if any.
@@ -110,7 +110,8 @@ impl Violation {
     /// Formats the invariant's name, the time of the violation, and the invariant's source.
     #[must_use]
     pub fn describe_invariant(&self) -> String {
-        let source = invariant_citation(self.invariant).map(|source| format!("; source: {source}"));
+        let source = invariant_citation(self.invariant)
+            .map(|source| format!("; this rule is based on {source}"));
         let at = self.at.as_secs_f64();
         format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
     }

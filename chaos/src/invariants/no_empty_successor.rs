@@ -32,7 +32,7 @@ impl Invariant for NoEmptyReplacement {
     }
 
     fn source(&self) -> &'static str {
-        "tools that delete and recreate an object when the API server rejects an update"
+        "the risk that a deployment tool deletes and recreates an EtcdCluster after a rejected update"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

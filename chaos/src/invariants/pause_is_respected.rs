@@ -32,7 +32,7 @@ impl Invariant for PauseIsRespected {
     }
 
     fn source(&self) -> &'static str {
-        "this project's own guarantee"
+        "a guarantee of this project"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

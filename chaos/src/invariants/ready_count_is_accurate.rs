@@ -32,7 +32,7 @@ impl Invariant for ReadyCountIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "operators that take READY from the replicas of a StatefulSet"
+        "a bug in another operator, which copied its ready count from the StatefulSet"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -28,7 +28,7 @@ impl Invariant for SingleClusterId {
     }
 
     fn source(&self) -> &'static str {
-        "etcd rejects such members with a cluster ID mismatch"
+        "etcd's requirement that all members have the same cluster ID"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

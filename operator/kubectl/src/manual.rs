@@ -22,9 +22,10 @@ const PLUGIN_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Fails if no section matches. The error lists the known names.
 pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
     let found = runbook_sections()
-        .find(|text| section_reasons_and_alerts(text).any(|it| it.eq_ignore_ascii_case(name)));
+        .find(|text| parse_reason_and_alert_names(text).any(|it| it.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {
-        let mut all: Vec<&str> = runbook_sections().flat_map(section_reasons_and_alerts).collect();
+        let mut all: Vec<&str> =
+            runbook_sections().flat_map(parse_reason_and_alert_names).collect();
         all.sort_unstable();
         let all = all.join(", ");
         let why = format!("there is no manual entry for {name}; available entries: {all}");
@@ -62,7 +63,7 @@ pub fn with_absolute_links(section: &str) -> String {
 /// Whether a runbook has a section for `name`, which is a condition reason or an alert name.
 #[must_use]
 pub fn has_section(name: &str) -> bool {
-    runbook_sections().any(|text| section_reasons_and_alerts(text).any(|it| it == name))
+    runbook_sections().any(|text| parse_reason_and_alert_names(text).any(|it| it == name))
 }
 
 fn runbook_sections() -> impl Iterator<Item = &'static str> {
@@ -70,7 +71,7 @@ fn runbook_sections() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the reasons and alert names in a section's "Reasons and alerts" paragraph.
-fn section_reasons_and_alerts(section: &'static str) -> impl Iterator<Item = &'static str> {
+fn parse_reason_and_alert_names(section: &'static str) -> impl Iterator<Item = &'static str> {
     let paragraph = section.split_once("\n\nReasons and alerts: ").map_or("", |(_, rest)| rest);
     let paragraph = paragraph.split("\n\n").next().unwrap_or_default();
     paragraph.split('`').skip(1).step_by(2)

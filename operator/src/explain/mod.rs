@@ -376,7 +376,7 @@ fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
     )];
     notes.extend(status.conditions.iter().map(|it| {
         format!(
-            "{}={} since {}, {}: {}",
+            "last recorded condition: {}={} since {} ({}): {}",
             it.type_, it.status, it.last_transition_time.0, it.reason, it.message
         )
     }));

@@ -299,8 +299,9 @@ pub struct ClaimView {
 pub enum DroppedMemberDataRetention {
     /// The PersistentVolume is retained when the PVC is deleted.
     Volume,
-    /// The PVC is kept, because the operator lacks permission to patch PersistentVolumes. The replacement member uses
-    /// the same volume with a different data directory.
+    /// The PVC is kept. The operator would normally set the PersistentVolume's reclaim policy to `Retain` and delete
+    /// the PVC, but lacks permission to patch PersistentVolumes. The replacement member uses the same volume with a
+    /// different data directory.
     Claim,
 }
 

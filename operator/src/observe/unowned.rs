@@ -56,8 +56,10 @@ pub(crate) enum OtherOperatorResources {
 }
 
 impl OtherOperatorResources {
-    /// Returns the name prefix of the other operator's PVCs. A user who sets the `start-empty` annotation to this
-    /// prefix makes this operator ignore those PVCs.
+    /// Returns the name prefix of the other operator's PVCs, such as `data-demo`.
+    ///
+    /// Those PVCs block the creation of a new cluster. To start empty anyway, the user sets the `start-empty`
+    /// annotation to this prefix.
     fn claim_prefix(cluster: &str) -> String {
         format!("data-{cluster}")
     }

@@ -46,7 +46,8 @@ pub enum Waiting {
     QuorumAtRisk { step: String, refusal: QuorumError },
     /// The pod or volume of a removed member must be deleted first.
     Leftovers { member: String, what: &'static str },
-    /// A member's PVC was deleted. Deleting the pod would destroy the data, so the pod is left alone.
+    /// A member's PVC is Terminating, and still exists only because the pod uses it. Deleting the pod would complete
+    /// the PVC's deletion and destroy the data, so the pod is left alone.
     VolumeGoing { member: String },
     /// The cluster has the desired size, but a voter is unhealthy.
     VoterUnhealthy { member: String, why: String },
@@ -213,14 +214,15 @@ impl Waiting {
                     "no majority of members is responding: {why}{}. The operator makes no changes \
                      until quorum returns{}",
                     parenthesized_suffix(trouble),
-                    format_if_present(advice, |advice| format!(". What to do: {advice}"))
+                    format_if_present(advice, |advice| format!("; {advice}"))
                 ),
             ),
-            Self::QuorumLost { loss, advice } => (
-                "QuorumLost",
-                Fault,
-                message!("quorum will not return by itself: {loss}. What to do: {advice}"),
-            ),
+            Self::QuorumLost { loss, advice } => {
+                // Without a survivor, the advice continues the diagnosis before its instruction.
+                let separator = if loss.survivors.is_empty() { "; " } else { ". What to do: " };
+                let text = message!("quorum will not return by itself: {loss}{separator}{advice}");
+                ("QuorumLost", Fault, text)
+            }
             Self::Recovering { member, trouble } => (
                 "Recovering",
                 Fault,

@@ -45,7 +45,7 @@ pub(super) fn compute_conditions(
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
             let is_held = matches!(plan.on_hold, Some(Action::GrowVolume { .. }));
             let message = if is_held {
-                "resizing the volumes waits because the cluster is paused"
+                "the cluster is paused, so the volumes are not being resized"
             } else {
                 "volumes are being resized"
             };
@@ -180,13 +180,13 @@ fn paused_or_restoring_message(
         (Phase::Creating, false) if is_reverting => "the restore is being reverted",
         (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
         (Phase::Creating, true) if is_restoring => {
-            "the restore waits because the cluster is paused"
+            "the cluster is paused, so the restore is on hold"
         }
-        (Phase::Creating, true) => "creating the members waits because the cluster is paused",
-        (Phase::Scaling, true) => "adding or removing members waits because the cluster is paused",
-        (Phase::Upgrading, true) => "restarting the members waits because the cluster is paused",
+        (Phase::Creating, true) => "the cluster is paused, so no members are being created",
+        (Phase::Scaling, true) => "the cluster is paused, so no members are being added or removed",
+        (Phase::Upgrading, true) => "the cluster is paused, so no members are being restarted",
         (Phase::Running, true) if plan.on_hold.is_some() => {
-            "a change waits because the cluster is paused: see the condition Progressing"
+            "the cluster is paused, so a change is on hold: see the condition Progressing"
         }
         _ => return None,
     })

@@ -29,7 +29,7 @@ const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// rejects this value and exits before touching its data. This works even if the user sets the same key too.
 const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of a YAML comment that records the UID of the member's previous pod.
-const PREVIOUS_POD_COMMENT: &str = "# in place of pod";
+const PREVIOUS_POD_UID_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
 /// to finish a bootstrap that an earlier operator release started.
@@ -121,7 +121,7 @@ pub fn with_previous_pod_uid(
     pod: &str,
 ) -> BTreeMap<String, String> {
     for file in files.values_mut() {
-        *file += &format!("{PREVIOUS_POD_COMMENT}: {pod}\n");
+        *file += &format!("{PREVIOUS_POD_UID_PREFIX}: {pod}\n");
     }
     files
 }
@@ -147,7 +147,7 @@ pub fn is_fenced(file: &str) -> bool {
 /// Reads the UID of a member's previous pod from the comment that [`with_previous_pod_uid`] adds to a config file.
 #[must_use]
 pub fn previous_pod_uid(file: &str) -> Option<&str> {
-    setting_value(file, PREVIOUS_POD_COMMENT)
+    setting_value(file, PREVIOUS_POD_UID_PREFIX)
 }
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
@@ -167,7 +167,7 @@ pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Opt
         .find(|state| file.lines().any(|line| line == *state))?;
     let rendered = ConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
     Some(match previous_pod_uid(file) {
-        Some(pod) => format!("{rendered}{PREVIOUS_POD_COMMENT}: {pod}\n"),
+        Some(pod) => format!("{rendered}{PREVIOUS_POD_UID_PREFIX}: {pod}\n"),
         None => rendered,
     })
 }
@@ -204,7 +204,7 @@ fn merge_live_settings(desired_file: &str, name: &str, live: &str, source: &str)
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, FENCING_CONFIG_LINE].contains(&line)
-            || line.starts_with(PREVIOUS_POD_COMMENT)
+            || line.starts_with(PREVIOUS_POD_UID_PREFIX)
     };
     let lines = live.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {

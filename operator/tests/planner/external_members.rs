@@ -63,7 +63,7 @@ fn a_cluster_is_not_joined_if_a_member_serves_no_metrics() {
     assert_eq!(waiting.reason(), "JoinRefused");
     let message = waiting.to_string();
     assert!(
-        message.contains("etcd2: ") && message.contains("--listen-client-http-urls"),
+        message.contains("member etcd2 ") && message.contains("--listen-client-http-urls"),
         "{message}"
     );
 }

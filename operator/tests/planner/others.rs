@@ -287,10 +287,10 @@ fn join_is_rejected_if_a_precondition_fails() {
     assert_eq!(joined, "as they are pods, config as is, nothing to do; waits: Joining");
     let refusals: [(JoinSetup, &str); 9] = [
         (|_, host| host.authenticates = true, "auth disable"),
-        (|_, host| host.members[1].learner = true, "etcd1: it is a learner"),
+        (|_, host| host.members[1].learner = true, "member etcd1 is a learner"),
         (
             |_, host| host.members[0].peer_urls = vec!["https://etcd0.old:2380".to_owned()],
-            "peer URL uses TLS",
+            "peer URL that uses TLS",
         ),
         (
             |desired, host| host.members[2].peer_urls = vec![desired.identity.peer_url(2)],
@@ -298,7 +298,7 @@ fn join_is_rejected_if_a_precondition_fails() {
         ),
         (
             |_, host| drop(host.says.insert(0xe1, Err("connection refused".to_owned()))),
-            "etcd1: it does not answer",
+            "member etcd1 does not answer",
         ),
         (|desired, _| desired.version = "3.6.16".parse().expect("a version"), "release of 3.5"),
         (
@@ -307,7 +307,7 @@ fn join_is_rejected_if_a_precondition_fails() {
                     it.report.errors = vec!["memberID:226 alarm:NOSPACE ".to_owned()];
                 }
             },
-            "etcd2: it reports memberID:226 alarm:NOSPACE",
+            "member etcd2 reports memberID:226 alarm:NOSPACE",
         ),
         (
             |_, host| {

@@ -65,7 +65,7 @@ fn paused_cluster_is_unchanged_and_reports_the_pending_action() {
     assert_eq!(status, "True");
     assert!(message.contains("restart the pod of member demo-2"), "{message}");
     let (_, _, message) = condition_fields(&desired, &observed, "Ready");
-    assert!(message.contains("waits because the cluster is paused"), "{message}");
+    assert!(message.contains("the cluster is paused, so "), "{message}");
 }
 
 /// Returns a two-hour maintenance window on the cron `schedule`. `NOW` is Friday, 2027-01-15 08:00 UTC.

@@ -84,9 +84,13 @@ impl User {
         let own = try_write(&mut client, PERMITTED_KEY).await;
         let other = try_write(&mut client, FORBIDDEN_KEY).await;
         let expected = if admitted { WriteOutcome::Done } else { WriteOutcome::Denied };
-        Ok((own != expected || other != WriteOutcome::Denied).then(|| {
-            format!("the write of {PERMITTED_KEY} {own} and the write of {FORBIDDEN_KEY} {other}")
-        }))
+        let writes = [(PERMITTED_KEY, own, expected), (FORBIDDEN_KEY, other, WriteOutcome::Denied)];
+        let wrong = writes.into_iter().filter(|(_, actual, expected)| actual != expected);
+        let wrong = wrong.map(|(key, actual, expected)| {
+            let should = if expected == WriteOutcome::Done { "succeeded" } else { "been denied" };
+            format!("the EtcdUser's write to {key} {actual}, but should have {should}")
+        });
+        Ok(wrong.reduce(|first, second| format!("{first}; {second}")))
     }
 }
 

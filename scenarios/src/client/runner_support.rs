@@ -123,7 +123,7 @@ impl User {
     }
 
     /// Starts a client that watches all keys.
-    pub(crate) fn start_watcher(&self) -> Watcher {
+    pub(crate) fn start_key_watcher(&self) -> Watcher {
         let connector: Arc<dyn Connector> = self.endpoint.clone();
         Watcher::start(connector, self.world.clock(), |task| self.world.spawn(task))
     }

@@ -75,13 +75,15 @@ pub(super) const THEME_COUNT: usize = 16;
 static THEMES: [ScenarioTheme; THEME_COUNT] = [
     // In-place restore from a backup.
     ScenarioTheme {
-        middle: |generator| generator.can_test_restore().then(|| generator.in_place_restore_step()),
+        middle: |generator| {
+            generator.can_add_restore_step().then(|| generator.in_place_restore_step())
+        },
         ..BASE_RESTORE_THEME
     },
     // Point-in-time recovery to a target between two backups.
     ScenarioTheme {
         middle: |generator| {
-            generator.can_test_restore().then(|| generator.point_in_time_recovery_step())
+            generator.can_add_restore_step().then(|| generator.point_in_time_recovery_step())
         },
         waits_long: true,
         ..BASE_RESTORE_THEME
@@ -96,7 +98,8 @@ static THEMES: [ScenarioTheme; THEME_COUNT] = [
     // Back up, delete, and recreate from the backup, with the original etcd version.
     ScenarioTheme {
         end: |generator| {
-            let lost = generator.can_test_restore().then(|| generator.delete_and_restore_step());
+            let lost =
+                generator.can_add_restore_step().then(|| generator.delete_and_restore_step());
             lost.into_iter().chain([generator.final_step()]).collect()
         },
         fewest_members: 3,

@@ -308,7 +308,7 @@ impl ScenarioRun<'_> {
                 self.bootstraps_from_backup = false;
                 self.highest_revision = 0;
                 self.start_traffic(0);
-                self.start_watcher();
+                self.start_key_watcher();
             }
             DataEffect::Returns => {
                 self.bootstraps_from_backup = true;
@@ -329,7 +329,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Starts the watch client if the scenario has traffic and includes a restore.
-    fn start_watcher(&mut self) {
+    fn start_key_watcher(&mut self) {
         let instructions = self.scenario.instructions();
         let mut effects = instructions.filter_map(|instruction| match instruction {
             Instruction::Do(Action::User(action)) => Some(action.row.data),
@@ -338,7 +338,7 @@ impl ScenarioRun<'_> {
         let is_restored =
             effects.any(|it| matches!(it, DataEffect::Returns | DataEffect::GoesBack));
         let watches = is_restored && self.scenario.traffic.is_some();
-        self.watcher = watches.then(|| self.user.start_watcher());
+        self.watcher = watches.then(|| self.user.start_key_watcher());
     }
 
     /// Starts the client workload, if the scenario has one. `history` is the sequence number of its history.

@@ -79,8 +79,7 @@ impl ThirdPartyOperator {
             // Include the first lines too: a flag error is printed above the usage text.
             let (first, rest) = lines.split_at(lines.len().min(LOG_EXCERPT_LINES));
             let last = first.iter().chain(&rest[rest.len().saturating_sub(LOG_EXCERPT_LINES)..]);
-            let failed = format!("failed to run `{}`: {why}", self.commands.operator);
-            return Err(WorldSetupError(last.fold(failed, |text, line| text + "\n  " + line)));
+            return Err(WorldSetupError(last.fold(why, |text, line| text + "\n  " + line)));
         }
         Ok(Arc::new(operator))
     }
@@ -92,30 +91,35 @@ impl ThirdPartyOperator {
         operator: &OperatorProgram,
     ) -> Result<(), String> {
         let (kind, started) = (cluster_api_resource(Some(&self.adapter)), Instant::now());
+        let command = &self.commands.operator;
         loop {
             let served = world
                 .with_api_server_state(|api| api.resource_of_kind(&kind.api_version, &kind.kind));
             let calls = operator.counter().counts().kubernetes;
             let missing = match served {
                 None => format!(
-                    "no CRD defines kind {} in {}: check `install` and `cluster` in the adapter",
+                    "no CRD defines kind {} in {}. Check the fields `install` and `cluster` in \
+                     the adapter file",
                     kind.kind, kind.api_version
                 ),
                 Some(served) if served.plural != kind.plural => {
                     let plural = &served.plural;
-                    return Err(format!("the adapter's `cluster` needs `plural: {plural}`"));
+                    return Err(format!(
+                        "the field `cluster` in the adapter file needs `plural: {plural}`"
+                    ));
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => format!(
-                    "the operator has not requested any {}; check that it uses $KUBECONFIG",
+                    "the operator has not requested any {}. Check that it uses $KUBECONFIG",
                     kind.plural
                 ),
             };
             if let Some(end) = operator.crashed() {
-                return Err(end);
+                return Err(format!("failed to run `{command}`: {end}"));
             }
             if started.elapsed() > STARTUP_TIMEOUT {
-                return Err(format!("gave up after {} s: {missing}", STARTUP_TIMEOUT.as_secs()));
+                let seconds = STARTUP_TIMEOUT.as_secs();
+                return Err(format!("`{command}` started, but after {seconds} s {missing}"));
             }
             sleep(STARTUP_POLL_INTERVAL).await;
         }

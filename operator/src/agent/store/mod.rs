@@ -2,7 +2,8 @@
 //!
 //! Invariants: credentials come only from the user's Secret or ServiceAccount, never from the node, which may have
 //! permissions that the user lacks. Opening a bucket includes a trial listing, because backups are found by listing. If
-//! the trial fails with anything other than "access denied", opening fails.
+//! the trial fails, opening fails. The exception is "access denied": credentials that can write but not list are enough
+//! for most backups.
 
 mod identity;
 

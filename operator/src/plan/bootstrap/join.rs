@@ -67,11 +67,12 @@ fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     }
     let of_members = host.members.iter().find_map(|member| {
         let why = member_join_blocker(desired, host, member)?;
-        Some(format!("{}: {why}", member_name_or_id(member)))
+        Some(format!("member {} {why}", member_name_or_id(member)))
     });
     of_members.or_else(|| capacity_problem(desired, host))
 }
 
+/// Returns why `member` prevents the join, worded to follow "member NAME".
 fn member_join_blocker(
     desired: &Desired,
     host: &JoinTargetCluster,
@@ -80,7 +81,7 @@ fn member_join_blocker(
     let identity = &desired.identity;
     if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
         return Some(format!(
-            "its peer URL uses TLS ({url}), which is not supported for joining. Restore a \
+            "has a peer URL that uses TLS ({url}), which is not supported for joining. Restore a \
              snapshot of the cluster instead"
         ));
     }
@@ -88,21 +89,21 @@ fn member_join_blocker(
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
         return Some(format!(
-            "it has the peer URL that {ours} needs. If the member is left over from an earlier \
+            "has the peer URL that {ours} needs. If the member is left over from an earlier \
              EtcdCluster with this name, run {leave}; otherwise give this EtcdCluster another \
              name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
         return Some(format!(
-            "it advertises the peer URL {url}, which other hosts cannot reach. Make the member \
+            "advertises the peer URL {url}, which other hosts cannot reach. Make the member \
              listen on an address of its host (--listen-peer-urls), and run `etcdctl member \
              update {:x} --peer-urls=http://ADDRESS:2380`",
             member.id
         ));
     }
     if member.learner {
-        let why = "it is a learner, and etcd allows only one at a time. Promote or remove that \
+        let why = "is a learner, and etcd allows only one at a time. Promote or remove that \
                    learner first";
         return Some(why.to_owned());
     }
@@ -110,42 +111,45 @@ fn member_join_blocker(
         Some(Ok(details)) => details,
         Some(Err(why)) => {
             return Some(format!(
-                "it does not answer the operator: {why}; if it is permanently gone, run {leave}"
+                "does not answer the operator ({why}). If that member is permanently gone, run {leave}"
             ));
         }
-        None => return Some(format!("it does not answer; if it is permanently gone, run {leave}")),
+        None => {
+            return Some(format!(
+                "does not answer. If that member is permanently gone, run {leave}"
+            ));
+        }
     };
     if report.leader.is_none() {
-        return Some("it has no leader".to_owned());
+        return Some("has no leader".to_owned());
     }
     if let Some(error) = report.errors.first() {
-        return Some(format!("it reports {}: fix this error first", error.trim()));
+        return Some(format!("reports {}. Fix this error first", error.trim()));
     }
     if !serves_metrics {
-        return Some(format!("{NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"));
+        return Some(format!(
+            "cannot be monitored: {NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"
+        ));
     }
     version_join_blocker(desired, &report.version)
 }
 
 fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
     let Ok(runs) = version.parse::<EtcdVersion>() else {
-        let why = format!("it reports the version {version:?}, which is not a valid etcd version");
+        let why = format!("reports the version {version:?}, which is not a valid etcd version");
         return Some(why);
     };
     if let Err(faulty) = runs.check_known_bugs() {
         let least = faulty.least;
         return Some(format!(
-            "it runs etcd {runs}, which has known bugs that can lose members or data. Upgrade the \
+            "runs etcd {runs}, which has known bugs that can lose members or data. Upgrade the \
              member to {least} first"
         ));
     }
     let target = desired.version;
     let differs = runs.is_later_minor_than(target) || target.is_later_minor_than(runs);
     differs.then(|| {
-        format!(
-            "it runs etcd {runs}: set spec.version to a release of {}.{}",
-            runs.major, runs.minor
-        )
+        format!("runs etcd {runs}. Set spec.version to a release of {}.{}", runs.major, runs.minor)
     })
 }
 

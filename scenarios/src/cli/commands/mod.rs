@@ -193,7 +193,8 @@ fn print_language_reference() {
     );
     println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
     println!(
-        "YAML is a mapping on one line. YAML and VALUE may contain placeholders; see docs/harness/search.md."
+        "{{YAML}} stands for a YAML mapping on one line, such as {{tls: {{mode: Preferred}}}}. \
+         {{YAML}} and VALUE may contain placeholders; see docs/harness/search.md."
     );
     println!(
         "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."

@@ -165,7 +165,7 @@ impl ScenarioGenerator {
     /// for the restore: the backup store holds writes that the lagging member never had, and after the quorum recovery
     /// etcd gives the same revision numbers to different writes.
     pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
-        if !self.can_test_restore() {
+        if !self.can_add_restore_step() {
             return vec![self.quorum_loss_step(), self.final_step()];
         }
         let mut instructions = Vec::new();

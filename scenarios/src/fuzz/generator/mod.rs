@@ -176,7 +176,7 @@ impl ScenarioGenerator {
     }
 
     pub(super) fn can_restore_in_place(&self) -> bool {
-        self.goes_back && self.can_test_restore()
+        self.goes_back && self.can_add_restore_step()
     }
 
     /// Whether a generated step may fill the database to its quota. Recovering from that takes a defragmentation. The
@@ -193,7 +193,7 @@ impl ScenarioGenerator {
         self.volumes_grow && self.state.volume < MAX_VOLUME_GIB
     }
 
-    pub(super) fn can_test_restore(&self) -> bool {
+    pub(super) fn can_add_restore_step(&self) -> bool {
         let has_data = self.desired_size() > 0 && !self.node_gone;
         // A nearly full volume has no room for the restored copy.
         has_data && !self.fills && !self.fills_up && self.volumes == VolumeTopology::Everywhere

@@ -131,11 +131,11 @@ pub(super) enum AuthOp {
     RoleRevoke(PbAuthRoleRevokePermissionRequest),
     /// A successful password login, with the user name and the new token.
     #[prost(message, tag = "11")]
-    Login(Login),
+    Login(IssuedToken),
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct Login {
+pub(super) struct IssuedToken {
     #[prost(string, tag = "1")]
     pub(super) user: String,
     #[prost(string, tag = "2")]
@@ -254,7 +254,7 @@ impl AuthStore {
             AuthOp::Enable(true) => return self.enable(),
             AuthOp::Enable(false) if !self.enabled => return Ok(()),
             AuthOp::Enable(false) => self.enabled = false,
-            AuthOp::Login(Login { user, token }) => {
+            AuthOp::Login(IssuedToken { user, token }) => {
                 self.logins.insert(token.clone(), user.clone());
                 return Ok(());
             }

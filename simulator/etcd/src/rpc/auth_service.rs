@@ -18,7 +18,7 @@ use tonic_prost::ProstCodec;
 
 use super::{GrpcApi, RpcResult};
 use crate::{
-    auth::{AuthChange, AuthInfo, AuthOp, AuthResult, AuthStore, Login},
+    auth::{AuthChange, AuthInfo, AuthOp, AuthResult, AuthStore, IssuedToken},
     command::Op,
     failure::Failure,
     state::Applied,
@@ -289,7 +289,7 @@ impl GrpcApi {
         self.with_auth_state(|auth| auth.check_password(&user, &password))?;
         let number = self.server.with_member_mut(|member, _| member.generate_lease_id());
         let token = format!("{number:016x}.{number}");
-        let login = Login { user, token: token.clone() };
+        let login = IssuedToken { user, token: token.clone() };
         let op = Some(AuthOp::Login(login));
         self.server.replicate(Op::Auth(AuthChange { op })).await?;
         Ok(Response::new(PbAuthenticateResponse { header: self.header_with_revision(), token }))

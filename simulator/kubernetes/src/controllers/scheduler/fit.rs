@@ -68,13 +68,16 @@ impl<'a> ScheduledPods<'a> {
     }
 }
 
-pub(super) struct PodClaims {
+pub(super) struct PodVolumeClaims {
     pub(super) unbound: Vec<Arc<Value>>,
     bound: Vec<Arc<Value>>,
 }
 
 /// Looks up the PVCs of a pod. An error says why the pod cannot be scheduled on any node.
-pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<PodClaims, String> {
+pub(super) fn lookup_claims(
+    cluster: &ControllerClient,
+    pod: &Value,
+) -> Result<PodVolumeClaims, String> {
     let (mut bound, mut unbound) = (Vec::new(), Vec::new());
     for name in pods::claim_names(pod) {
         let claim = cluster.get(&PERSISTENT_VOLUME_CLAIMS, pod.namespace(), name);
@@ -98,7 +101,7 @@ pub(super) fn lookup_claims(cluster: &ControllerClient, pod: &Value) -> Result<P
             return Err("pod has unbound immediate PersistentVolumeClaims".to_owned());
         }
     }
-    Ok(PodClaims { unbound, bound })
+    Ok(PodVolumeClaims { unbound, bound })
 }
 
 fn is_wait_for_first_consumer(cluster: &ControllerClient, claim: &Value) -> bool {
@@ -112,7 +115,7 @@ pub(super) fn run_filters(
     cluster: &ControllerClient,
     pod: &Value,
     node: &Value,
-    claims: &PodClaims,
+    claims: &PodVolumeClaims,
     near: &ScheduledPods,
 ) -> Option<FilterFailure> {
     let unschedulable = json!({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"});
@@ -143,7 +146,7 @@ pub(super) fn run_filters(
 }
 
 /// Whether the node satisfies the node affinity of every bound volume.
-fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodClaims) -> bool {
+fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolumeClaims) -> bool {
     let reached = |claim: &Arc<Value>| {
         let volume = cluster.get(&PERSISTENT_VOLUMES, "", claim.text("/spec/volumeName"));
         volume.is_none_or(|volume| {
@@ -155,7 +158,7 @@ fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodClaim
 }
 
 /// Whether the pod's unbound PVCs can get volumes on `node`. False if another node was already selected for one.
-fn can_provision_volumes(node: &Value, claims: &PodClaims) -> bool {
+fn can_provision_volumes(node: &Value, claims: &PodVolumeClaims) -> bool {
     claims.unbound.iter().all(|claim| {
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())
     })
