@@ -53,9 +53,17 @@ pub mod root {
     #[deprecated]
     pub use crate::{
         LeaderElectionConfig as Leadership,
-        cluster::{defaults, quorum},
-        manager::{http, own_pod, server_clock},
+        cluster::quorum,
+        manager::{http, server_clock},
     };
+    #[deprecated]
+    pub mod defaults {
+        pub use crate::cluster::defaults::EtcdOptionDefaults as Defaults;
+    }
+    #[deprecated]
+    pub mod own_pod {
+        pub use crate::manager::own_pod::fetch_operator_image as own_image;
+    }
     #[deprecated]
     pub mod at_once {
         pub use crate::k8s::concurrency_limit::{

@@ -168,7 +168,10 @@ pub mod root {
     }
     #[deprecated]
     pub mod show {
-        pub use crate::cli::output::{RunReporter as Show, progress};
+        pub use crate::cli::output::RunReporter as Show;
+        pub mod progress {
+            pub use crate::cli::output::progress::ProgressSpinner as Progress;
+        }
         pub mod campaign {
             pub use crate::cli::output::campaign::{
                 CampaignResult as Campaign, campaign_name as name, format_failed_run as failure,
