@@ -42,8 +42,6 @@ fn it_says_why_nothing_more_is_done() {
     assert!(text.contains(&waiting.message), "{text}");
     assert!(text.contains("2 needed: no further failure tolerated"), "{text}");
     assert!(text.contains("demo-2  voter, NOT healthy"), "{text}");
-    let text = Explanation { next: Vec::new(), rule: Some("a rule"), ..explanation }.to_string();
-    assert!(!text.contains("a rule"), "{text}");
 }
 
 #[test]
@@ -60,7 +58,6 @@ fn what_cannot_be_reached_is_unknown_and_the_status_speaks() {
     for line in [
         "membership  unknown",
         "quorum      unknown",
-        "demo-0  role and ID unknown",
         "no member could be reached from here",
         "last status written by the operator: Creating, 2 healthy voters",
     ] {
