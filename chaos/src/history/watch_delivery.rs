@@ -1,7 +1,7 @@
 //! Checks that watches deliver every write.
 //!
-//! If a client was already watching when a write began, it must either receive the write or be told that it missed
-//! events. This also holds across a restore from a backup.
+//! If a client was already watching when a write began, etcd must either deliver the write or report that the client
+//! missed events. This also holds across a restore from a backup.
 //!
 //! Source: etcd documentation, "KV API guarantees": watches never drop an event. A restore that lowers the revision
 //! breaks this: a resumed watch waits for a future revision and silently misses all writes until then (etcd #16028).

@@ -55,8 +55,8 @@ pub enum ReplayEntry {
     Lease(Lease),
 }
 
-/// A function that opens a stream of the writes to replay. A rewrite makes two passes and opens the stream anew for
-/// each. It skips the revisions in the stream that it already has.
+/// A function that opens a stream of the writes to replay. A rewrite calls it once for each of its two passes.
+/// The rewrite skips the revisions in the stream that it already has.
 pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync

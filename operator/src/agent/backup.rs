@@ -152,7 +152,7 @@ enum BackupRequestIntent {
     /// The request is for the backup that an earlier cluster stored under this name, so that backup is reused.
     Same,
     /// The request could be for an earlier cluster's backup of this name, or for a new backup. The agent fails instead
-    /// of guessing, because nobody would notice a wrong guess until a restore.
+    /// of guessing, because a wrong guess would show only when the user restores the backup.
     Unclear,
     /// The request is for a new backup, and only happens to have the same name as an earlier cluster's backup.
     Other,

@@ -87,7 +87,7 @@ impl<'a> UsedValuesAndLeases<'a> {
         uses
     }
 
-    /// Whether `request`, whose outcome is unknown and whose value nobody read, could still explain another response.
+    /// Whether `request` could explain another response, although its outcome is unknown and no client read its value.
     fn may_have_affected_a_response(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

@@ -1,6 +1,6 @@
 //! Builds the client configuration by hand if the `kube` crate fails to load it because of the proxy settings.
 //!
-//! `kube` rejects settings that kubectl accepts, such as a trailing comma in `NO_PROXY`, and cannot be told to ignore
+//! `kube` rejects settings that kubectl accepts, such as a trailing comma in `NO_PROXY`, and has no option to ignore
 //! them.
 
 use k8s_openapi::ByteString;

@@ -73,8 +73,8 @@ pub(super) fn with_aws_workload_identity(
     Ok(builder.with_config(AmazonS3ConfigKey::StsEndpoint, url))
 }
 
-/// The Azure Blob Storage domains. The pod's workload identity token is sent to no other host, because whoever receives
-/// the token gains all of the pod's permissions.
+/// The Azure Blob Storage domains. The pod's workload identity token is sent to no other host, because a host with the
+/// token gains all of the pod's permissions.
 const AZURE_BLOB_DOMAINS: [&str; 3] =
     [".blob.core.windows.net", ".blob.core.usgovcloudapi.net", ".blob.core.chinacloudapi.cn"];
 
