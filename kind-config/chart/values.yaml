@@ -11,7 +11,7 @@ global:
   imageRegistry: "" # replaces the registry of image.repository
   imagePullSecrets: [] # added to imagePullSecrets: [my-registry] or [{name: my-registry}]
 
-# One replica is elected leader; the others are on standby.
+# One replica is elected leader; the others are on standby. With shards, this is the number per shard.
 replicas: 2
 
 # Manage clusters only in the release namespace, with permissions only there.
@@ -19,6 +19,26 @@ namespaced: false
 
 # Manage clusters only in these namespaces, with permissions only there.
 watchNamespaces: []
+
+# Restricted mode rejects privileged pod fields, externalIPs, and any ServiceAccounts, issuers and join targets that are
+# not listed here. See docs/operator/multi-tenancy.md.
+restricted: false
+allowedServiceAccounts: []
+allowedIssuers: []
+allowedJoinTargets: []
+
+# After an operator upgrade: how many clusters restart their members at once, and how many clusters with a failed
+# restart halt the rollout.
+rolloutWidth: 4
+rolloutMaxFailures: 1
+
+# How many scheduled backups run at once.
+maxConcurrentBackups: 64
+
+# Divides the clusters among several Deployments, by label selectors in kubectl's syntax. Every cluster must match exactly
+# one shard: [{name: a, clusterSelector: "shard=a"}, {name: b, clusterSelector: "shard!=a", namespaceSelector: ""}]
+# Before you remove the last shard, read docs/operator/multi-tenancy.md.
+shards: []
 
 # DNS domain of the Kubernetes cluster. Detected automatically if empty.
 clusterDomain: ""
@@ -34,7 +54,7 @@ env: []
 
 resources:
   requests: {cpu: 10m, memory: 32Mi}
-  limits: {memory: 128Mi}
+  limits: {memory: 512Mi}
 
 # Prometheus and Grafana integration. podMonitors and alerts require the Prometheus operator. kube-prometheus-stack selects
 # only objects that have its release label: labels: {release: monitoring}

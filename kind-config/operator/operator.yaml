@@ -46,8 +46,8 @@ rules:
     resources: [configmaps]
     verbs: [get, list, watch, create, patch]
   - apiGroups: [""]
-    resources: [secrets] # generated and user-provided certificates; Secrets are never listed
-    verbs: [get, create, patch]
+    resources: [secrets] # generated and user-provided certificates
+    verbs: [get, list, watch, create, patch] # list and watch are optional and avoid polling: see SECURITY.md
   - apiGroups: [cert-manager.io]
     resources: [certificates] # used when spec.tls.issuerRef is set
     verbs: [get, create, patch]
@@ -170,6 +170,8 @@ spec:
           env:
             - name: POD_NAME # holder identity for leader election
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_NAMESPACE # the clusters' NetworkPolicies admit the operator only from this namespace
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: LEASE_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: HTTP_ADDRESS, value: "[::]:8080"}
@@ -189,7 +191,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 2
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 512Mi}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -190,6 +190,91 @@ fn global_pull_secrets_are_added_to_those_of_the_chart() {
     }
 }
 
+/// Returns the value of an environment variable of the operator's container, or null.
+fn env_value(pod: &Value, name: &str) -> Value {
+    let variables = pod["spec"]["containers"][0]["env"].as_array().expect("a list");
+    let variable = variables.iter().find(|it| it["name"] == name);
+    variable.map_or(Value::Null, |it| it["value"].clone())
+}
+
+#[test]
+fn multi_tenancy_values_become_environment_variables() {
+    let values = json!({
+        "restricted": true, "allowedServiceAccounts": ["a", "b"], "allowedIssuers": ["c"],
+        "allowedJoinTargets": ["d.test"], "rolloutWidth": 20, "rolloutMaxFailures": 3,
+        "maxConcurrentBackups": 1_000_000,
+    });
+    for helm in helm_binaries() {
+        let pod = pod_template(&helm, &values);
+        for (name, expected) in [
+            ("RESTRICTED", "true"),
+            ("ALLOWED_SERVICE_ACCOUNTS", "a,b"),
+            ("ALLOWED_ISSUERS", "c"),
+            ("ALLOWED_JOIN_TARGETS", "d.test"),
+            ("ROLLOUT_WIDTH", "20"),
+            ("ROLLOUT_MAX_FAILURES", "3"),
+            ("MAX_CONCURRENT_BACKUPS", "1000000"),
+        ] {
+            assert_eq!(env_value(&pod, name), expected, "{name}, {helm}");
+        }
+        let default = pod_template(&helm, &json!({}));
+        for name in ["RESTRICTED", "ALLOWED_JOIN_TARGETS", "SHARD"] {
+            assert_eq!(env_value(&default, name), Value::Null, "{name}, {helm}");
+        }
+    }
+}
+
+#[test]
+fn each_shard_has_its_own_deployment_and_disruption_budget() {
+    let values = json!({"shards": [
+        {"name": "a", "clusterSelector": "tier in (gold,silver)"},
+        {"name": "2", "namespaceSelector": "!team"},
+    ]});
+    for helm in helm_binaries() {
+        let chart = render_chart(&helm, &values).expect("it renders");
+        for kind in ["Deployment", "PodDisruptionBudget"] {
+            assert!(!chart.contains_key(&format!("{kind}/etcd-operator")), "{helm}");
+        }
+        for (shard, variable, selector) in [
+            ("a", "CLUSTER_SELECTOR", "tier in (gold,silver)"),
+            ("2", "NAMESPACE_SELECTOR", "!team"),
+        ] {
+            let spec = |kind: &str| chart[&format!("{kind}/etcd-operator-{shard}")]["spec"].clone();
+            let (deployment, budget) = (spec("Deployment"), spec("PodDisruptionBudget"));
+            let labels =
+                json!({"app.kubernetes.io/name": "etcd-operator", "etcd.etcd.io/shard": shard});
+            assert_eq!(deployment["selector"]["matchLabels"], labels);
+            assert_eq!(budget["selector"]["matchLabels"], labels);
+            let pod = &deployment["template"];
+            assert_eq!(pod["metadata"]["labels"], labels);
+            assert_eq!(env_value(pod, "SHARD"), shard);
+            assert_eq!(env_value(pod, variable), selector);
+        }
+    }
+}
+
+#[test]
+fn shards_get_all_leases_and_namespaces_only_with_a_namespace_selector() {
+    let all_leases = json!({
+        "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "update"],
+    });
+    for helm in helm_binaries() {
+        for (shards, has_all_leases, has_namespaces) in [
+            (json!([]), false, false),
+            (json!([{"name": "a", "clusterSelector": "a"}]), true, false),
+            (json!([{"name": "a", "namespaceSelector": "a"}, {"name": "b"}]), true, true),
+        ] {
+            let chart = render_chart(&helm, &json!({"shards": shards})).expect("it renders");
+            let rules = chart["Role/etcd-operator-leader-election"]["rules"].as_array();
+            assert_eq!(rules.expect("rules").contains(&all_leases), has_all_leases, "{shards}");
+            for kind in ["ClusterRole", "ClusterRoleBinding"] {
+                let name = format!("{kind}/etcd-operator-namespaces-{NAMESPACE}");
+                assert_eq!(chart.contains_key(&name), has_namespaces, "{shards}");
+            }
+        }
+    }
+}
+
 /// Helm 4 applies `crds/` server-side, which conflicts with CRDs that an operator has written.
 #[test]
 fn documented_installs_leave_the_crds_to_the_operator() {
@@ -237,6 +322,10 @@ fn mistyped_value_is_rejected_by_name() {
         for (values, word) in [
             (json!({"nodeselector": {}}), "nodeselector"),
             (json!({"replicas": "two"}), "replicas"),
+            (json!({"rolloutWidth": 0}), "rolloutWidth"),
+            (json!({"shards": [{"name": "A"}]}), "shards"),
+            (json!({"shards": [{"name": "a", "selector": "b"}]}), "selector"),
+            (json!({"shards": [{"name": "a"}, {"name": "a"}]}), "used twice"),
             (json!({"monitoring": {"podmonitors": true}}), "podmonitors"),
         ] {
             let refused = render_chart(&helm, &values).expect_err("it is refused");

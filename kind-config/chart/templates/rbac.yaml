@@ -53,8 +53,8 @@ rules:
     resources: [configmaps]
     verbs: [get, list, watch, create, patch]
   - apiGroups: [""]
-    resources: [secrets] # generated and user-provided certificates; Secrets are never listed
-    verbs: [get, create, patch]
+    resources: [secrets] # generated and user-provided certificates
+    verbs: [get, list, watch, create, patch] # list and watch are optional and avoid polling: see SECURITY.md
   - apiGroups: [cert-manager.io]
     resources: [certificates] # used when spec.tls.issuerRef is set
     verbs: [get, create, patch]
@@ -122,6 +122,11 @@ rules:
     resources: [leases]
     resourceNames: [etcd-operator]
     verbs: [get, update]
+{{- if .Values.shards }}
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases] # all of them: taking over the clusters of a removed shard needs that shard's Lease
+    verbs: [get, update]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
