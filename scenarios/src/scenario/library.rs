@@ -1,6 +1,10 @@
 //! The built-in scenario files, and scenario lookup by name, path or wildcard pattern.
 
-use std::path::Path;
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
 
 use chaos::{text, text::ReadTextError};
 
@@ -15,6 +19,8 @@ pub struct NamedScenario {
 
 /// The name and text of each built-in scenario, sorted by file name. `build.rs` generates the list.
 static BUILT_IN_SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
+
+const MAX_SCENARIO_FILE_BYTES: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
@@ -84,11 +90,22 @@ pub fn find(argument: &str) -> Result<NamedScenario, LoadError> {
     }
     let looks_like_path = argument.contains('/') || argument.ends_with(".scenario");
     if looks_like_path || Path::new(argument).is_file() {
-        let text = text::read_file(Path::new(argument))
+        let text = read_scenario_file(Path::new(argument))
             .map_err(|source| LoadError::Unreadable { path: argument.to_owned(), source })?;
         return parse_named_scenario(argument, argument, &text);
     }
     Err(unknown_scenario_error(argument))
+}
+
+/// Reads at most one byte past the size limit, so that even an endless file is rejected immediately.
+fn read_scenario_file(path: &Path) -> Result<String, ReadTextError> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_SCENARIO_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_SCENARIO_FILE_BYTES {
+        let why = "a scenario file may have at most 1 MiB: split it into several scenarios";
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, why).into());
+    }
+    text::decode_text(&bytes)
 }
 
 fn unknown_scenario_error(argument: &str) -> LoadError {
@@ -137,6 +154,20 @@ mod tests {
         let found = find_matching("walk-*").expect("some");
         assert!(found.iter().any(|entry| entry.name == "walk-1-3-5-3-1"));
         assert!(find_matching("nothing-*").is_err());
+    }
+
+    #[test]
+    fn the_size_limit_is_exact() {
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        let load = |size: usize| {
+            let text = "cluster demo: size 1, version 3.6.16\nstep \"a\"\nwait 1s\n#";
+            let padded = text.to_owned() + &"x".repeat(size - text.len());
+            fs::write(file.path(), padded).expect("writable");
+            find(&file.path().to_string_lossy())
+        };
+        assert!(load(MAX_SCENARIO_FILE_BYTES).is_ok());
+        let answer = load(MAX_SCENARIO_FILE_BYTES + 1).expect_err("too large").to_string();
+        assert!(answer.contains("at most 1 MiB"), "{answer}");
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Parses scenario text. Returns either a complete scenario or every error found, each with its line.
 
+use std::collections::BTreeSet;
+
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
@@ -78,6 +80,7 @@ struct ScenarioParser<'a> {
     unscripted: bool,
     surroundings: KubernetesSetup,
     steps: Vec<Step>,
+    step_titles: BTreeSet<String>,
     finally: Vec<Expectation>,
     /// Every instruction parsed so far, with its source line. Used at the end to check that their order is valid.
     instructions: Vec<(Instruction, SourceLine<'a>)>,
@@ -189,7 +192,7 @@ impl<'a> ScenarioParser<'a> {
     }
 
     fn start_step(&mut self, title: String, line: &SourceLine<'a>) {
-        if self.steps.iter().any(|step| step.title == title) {
+        if !self.step_titles.insert(title.clone()) {
             self.add_line_error(line, format!("a step named \"{title}\" already exists"));
         }
         self.place = FileSection::Step;
