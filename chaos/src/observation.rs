@@ -54,6 +54,8 @@ pub enum ForbiddenBehavior {
     HalfABackup(String),
     /// A pod that is not a cluster member but is selected by a user-defined Service.
     Stray(String),
+    /// A write to the cluster or its objects that names an EtcdCluster of another namespace. Holds the call's name.
+    WriteForNeighbour(String),
 }
 
 /// The user-visible state of an EtcdBackup.

@@ -19,6 +19,7 @@
 //! | [`pause_is_respected`] | the operator respects a pause and waits for maintenance approval |
 //! | [`external_members_keep_majority`] | external members keep their majority and leave only on approval |
 //! | [`unowned_objects_untouched`] | unowned objects are never written, adopted or deleted |
+//! | [`neighbours_are_isolated`] | the cluster is never changed on behalf of another namespace |
 //! | [`services_select_only_members`] | a user's own Service selects only members |
 //! | [`backups_are_complete`] | no store has a manifest without its snapshot |
 //! | [`backups_match_metadata`] | a completed backup has the requested data, and keeps it |
@@ -32,6 +33,7 @@ pub mod deletes_by_uid;
 pub mod drills_pass;
 pub mod external_members_keep_majority;
 mod membership;
+pub mod neighbours_are_isolated;
 pub mod no_empty_successor;
 pub mod no_write_storm;
 pub mod one_membership_change;
@@ -142,6 +144,7 @@ impl Default for InvariantMonitor {
             Box::new(pause_is_respected::PauseIsRespected::default()),
             Box::new(external_members_keep_majority::ExternalMembersKeepMajority::default()),
             Box::new(unowned_objects_untouched::UnownedObjectsUntouched),
+            Box::new(neighbours_are_isolated::NeighboursAreIsolated::default()),
             Box::new(services_select_only_members::ServicesSelectOnlyMembers),
             Box::new(backups_are_complete::BackupsAreComplete),
             Box::new(backups_match_metadata::BackupsMatchMetadata::default()),

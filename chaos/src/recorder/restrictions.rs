@@ -40,7 +40,8 @@ pub(super) fn find_violated_restriction(
     call: &OutgoingCall,
 ) -> Option<CallEffect> {
     let clusters = list_clusters(api, NAMESPACE);
-    let target = CallTarget::from_call(call).filter(|_| call.to == CallDestination::Kubernetes);
+    let target = CallTarget::from_call(call)
+        .filter(|it| call.to == CallDestination::Kubernetes && it.namespace == NAMESPACE);
     let cluster = match (call.to, target) {
         (CallDestination::Etcd, _) if MUTATING_ETCD_CALLS.contains(&call.name.as_str()) => {
             // An etcd call does not identify its cluster, so check it only if there is just one.

@@ -49,7 +49,7 @@ fn subtract_counts(
     earlier: &BTreeMap<String, u64>,
 ) -> BTreeMap<String, u64> {
     now.iter()
-        .map(|(kind, count)| (kind.clone(), count - earlier.get(kind).copied().unwrap_or(0)))
+        .map(|(kind, count)| (kind.clone(), count.saturating_sub(*earlier.get(kind).unwrap_or(&0))))
         .filter(|(_, count)| *count > 0)
         .collect()
 }

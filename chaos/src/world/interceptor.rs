@@ -13,6 +13,10 @@ use simulator::{
 };
 use tokio::{sync::watch, time::Instant};
 
+use super::{
+    CallCounts,
+    neighbours::{detect_write_for_neighbour, is_in_neighbour_namespace},
+};
 use crate::{
     invariants::no_write_storm::WriteRateTracker,
     observation::ForbiddenBehavior,
@@ -42,6 +46,8 @@ struct InterceptorState {
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
+    /// The requests for objects in the neighbours' namespace.
+    neighbour_calls: CallCounts,
 }
 
 struct InstalledFaultRule {
@@ -64,10 +70,17 @@ impl Default for OperatorInterceptor {
 }
 
 impl OperatorInterceptor {
-    /// Returns the forbidden requests seen so far: write storms, and deletions without a UID precondition.
+    /// Returns the forbidden requests seen so far: write storms, deletions without a UID precondition, and writes on
+    /// behalf of a neighbour.
     #[must_use]
     pub fn forbidden_requests(&self) -> Vec<ForbiddenBehavior> {
         self.state.lock().forbidden_acts.clone()
+    }
+
+    /// Returns `calls` without the requests for objects in the neighbours' namespace.
+    #[must_use]
+    pub fn without_neighbour_calls(&self, calls: &CallCounts) -> CallCounts {
+        calls.increase_since(&self.state.lock().neighbour_calls)
     }
 
     /// Returns the fuzzing coverage counters by name: how often the operator got a stale read, was killed, and so on.
@@ -117,7 +130,10 @@ impl Interceptor for OperatorInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let mut state = self.state.lock();
         state.track_write_rate(call, self.began.elapsed());
-        if let Some(timing) = state.advance_kill_countdowns(call) {
+        if is_in_neighbour_namespace(call) {
+            // A scheduled kill waits for a call that concerns the scenario's cluster.
+            *state.neighbour_calls.kubernetes.entry(call.name.clone()).or_default() += 1;
+        } else if let Some(timing) = state.advance_kill_countdowns(call) {
             return match timing {
                 CallTiming::Before => InterceptDecision::DieBefore,
                 CallTiming::After => InterceptDecision::DieAfter,
@@ -150,6 +166,7 @@ impl Interceptor for OperatorInterceptor {
             let act = format!("the operator deleted {} without a UID precondition", call.path);
             self.state.lock().forbidden_acts.push(ForbiddenBehavior::BlindDeletion(act));
         }
+        self.state.lock().forbidden_acts.extend(detect_write_for_neighbour(call, body));
         None
     }
 
@@ -320,6 +337,18 @@ mod tests {
         assert!(interceptor.forbidden_requests().is_empty());
         interceptor.request(&delete, &Bytes::from_static(b"{}"));
         assert_eq!(interceptor.forbidden_requests().len(), 1);
+    }
+
+    #[test]
+    fn calls_for_neighbours_are_not_counted_and_kill_no_operator() {
+        let interceptor = OperatorInterceptor::default();
+        interceptor.schedule_operator_kill(CallTiming::After, 1, OperatorCall::Write);
+        let own = call(Kubernetes, "PATCH pods");
+        let path = "/api/v1/namespaces/noisy-neighbours/pods/a".to_owned();
+        assert_eq!(interceptor.rule(&OutgoingCall { path, ..own.clone() }), Pass);
+        assert_eq!(interceptor.rule(&own), DieAfter);
+        let all = CallCounts { kubernetes: [(own.name, 2)].into(), ..CallCounts::default() };
+        assert_eq!(interceptor.without_neighbour_calls(&all).total_write_count(), 1);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 mod active_fault;
 mod calls;
 mod interceptor;
+mod neighbours;
 mod pod_volumes;
 mod pods;
 mod store;
@@ -29,6 +30,7 @@ use simulator::{
 
 pub use self::{
     calls::CallCounts,
+    neighbours::{NEIGHBOUR_NAME_PREFIX, NEIGHBOUR_NAMESPACE},
     pods::SimPods,
     store_objects::{StoreObject, read_in_memory_files},
     under_test::{ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest},

@@ -23,6 +23,7 @@ mod ledger;
 mod manifests;
 mod manual_edits;
 mod members;
+mod neighbours;
 pub mod objects;
 mod observe;
 mod resource;
@@ -85,6 +86,9 @@ pub struct User {
     has_label_service: Mutex<bool>,
     /// Whether the scenario writes so much data that etcd's backend quota must be raised from 1 GiB to 2 GiB.
     pub(crate) writes_much: Mutex<bool>,
+    /// Whether the scenario has created EtcdClusters in another namespace.
+    pub(crate) has_neighbours: Mutex<bool>,
+    has_hanging_endpoint: Mutex<bool>,
     placeholders: Mutex<manifests::LastPlaceholderValues>,
     advice: Mutex<SimulatedUser>,
 }
@@ -115,6 +119,8 @@ impl User {
             original_bootstrap: Mutex::default(),
             has_label_service: Mutex::default(),
             writes_much: Mutex::default(),
+            has_neighbours: Mutex::default(),
+            has_hanging_endpoint: Mutex::default(),
             placeholders: Mutex::default(),
             advice: Mutex::default(),
             endpoint: Arc::new(EtcdEndpointConnector::new(world.clone(), namespace)),

@@ -17,6 +17,7 @@ use simulator::{
 
 use super::{
     generator::ScenarioGenerator,
+    neighbours::maybe_add_neighbours,
     side_activity::{self, SideActivity},
     swarm::FaultGenerator,
     theme::ScenarioTheme,
@@ -102,7 +103,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     side_activity::maybe_add_maintenance_request(&mut steps, &mut seed.stream("upkeep"));
     let is_busy = happens("clients", HEAVY_TRAFFIC_PROBABILITY) && !drills && !theme.waits_long;
     let (puts, reads) = if is_busy { (4, 4) } else { (2, 1) };
-    Scenario {
+    let scenario = Scenario {
         story: vec![],
         run_as: ScenarioOptions::default(),
         cluster,
@@ -111,7 +112,8 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         unscripted: false,
         steps,
         finally: vec![Expectation::NoViolation],
-    }
+    };
+    maybe_add_neighbours(scenario, seed)
 }
 
 fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, fills: bool) -> Cluster {

@@ -16,6 +16,7 @@ pub mod fault_counts;
 pub mod generate;
 pub mod generator;
 pub mod group;
+mod neighbours;
 pub mod object_churn;
 pub mod shard;
 pub mod shrink;

@@ -249,6 +249,8 @@ annotations:
   etcd.etcd.io/use-volumes: {valid: ["${previousUID}"], when: recreation, odds: 0.2}
   etcd.etcd.io/start-empty: {valid: ["${previousUID}"], when: recreation, odds: 0.5}
   etcd.etcd.io/restart: {valid: [now], pod: true, odds: 0.2}
+  # Drawn only before a neighbour tries to join (`fuzz/neighbours.rs`). No value names that neighbour.
+  etcd.etcd.io/allow-join: {valid: [shop/other, "shop/a,billing/b", "yes"], when: first-creation, odds: 0.8}
 
 # Other user actions. One line of a row is chosen each time.
 actions:

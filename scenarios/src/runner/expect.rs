@@ -1,9 +1,13 @@
 //! Checks scenario expectations, polling until they are met or time out. A failure names what was missing or what
 //! changed.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use chaos::{Observation, traffic::REQUEST_TIMEOUT, world::WorldOperationError};
+use chaos::{
+    Observation,
+    traffic::REQUEST_TIMEOUT,
+    world::{CallCounts, WorldOperationError},
+};
 
 use super::{OBSERVE_INTERVAL, RunFailure, ScenarioRun, StepResult, data::fail_on_mismatch};
 use crate::{
@@ -246,7 +250,7 @@ impl ScenarioRun<'_> {
                 let Some((now, (since, before))) = self.user.world.calls().zip(calls) else {
                     return Ok(());
                 };
-                let made = now.increase_since(&before).kubernetes;
+                let made = self.own_requests(now.increase_since(&before));
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.findings.is_not_idle |= rest.is_err();
@@ -258,6 +262,16 @@ impl ScenarioRun<'_> {
             (self.emit)(RunEvent::Waiting { at, missing });
             self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
         }
+    }
+
+    /// Returns the API requests that count towards the idle limits. Reads are left out if there are neighbours, for
+    /// which the operator also reads outside their namespace, such as the consent of the cluster that they join.
+    fn own_requests(&self, calls: CallCounts) -> BTreeMap<String, u64> {
+        let mut requests = calls.kubernetes;
+        if *self.user.has_neighbours.lock() {
+            requests.retain(|call, _| !call.starts_with("GET "));
+        }
+        requests
     }
 
     async fn wait_for_deletion(

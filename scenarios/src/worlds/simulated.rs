@@ -209,7 +209,7 @@ impl World for SimulatedWorld {
     }
 
     fn calls(&self) -> Option<CallCounts> {
-        Some(self.operator.counter().into())
+        Some(self.interceptor.without_neighbour_calls(&CallCounts::from(self.operator.counter())))
     }
 
     fn crashed(&self) -> Option<String> {

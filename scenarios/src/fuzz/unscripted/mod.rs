@@ -22,6 +22,7 @@ pub(super) use self::fairness::check_scenario_is_passable;
 use self::spec::SpecGenerator;
 use super::{
     generate,
+    neighbours::maybe_add_neighbours,
     swarm::{FaultGenerator, environment},
 };
 use crate::{
@@ -59,7 +60,7 @@ pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     if generator.spec.has_field("backup.store.volume") {
         surroundings.places.volumes = VolumeTopology::Everywhere;
     }
-    Scenario {
+    let scenario = Scenario {
         story: Vec::new(),
         run_as: ScenarioOptions::default(),
         cluster: generator.cluster,
@@ -68,7 +69,8 @@ pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         unscripted: true,
         steps,
         finally: vec![Expectation::NoViolation],
-    }
+    };
+    maybe_add_neighbours(scenario, seed)
 }
 
 struct UnscriptedGenerator {

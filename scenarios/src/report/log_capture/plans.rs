@@ -2,6 +2,7 @@
 
 use std::{cell::RefCell, collections::VecDeque, fmt};
 
+use chaos::world::NEIGHBOUR_NAME_PREFIX;
 use tracing::{
     Event, Metadata,
     field::{Field, Visit},
@@ -109,6 +110,10 @@ pub(super) fn is_planned_event(metadata: &Metadata<'_>) -> bool {
 pub(super) fn buffer_plan_event(event: &Event<'_>) {
     let mut planned = LoggedPlan::default();
     event.record(&mut planned);
+    // A neighbour's plans explain nothing about the scenario's cluster, and must not count as coverage.
+    if planned.cluster.starts_with(NEIGHBOUR_NAME_PREFIX) {
+        return;
+    }
     PLAN_BUFFER.with_borrow_mut(|logged| {
         if logged.pending.len() == MAX_BUFFERED_PLANS {
             logged.pending.pop_front();
@@ -164,6 +169,8 @@ mod tests {
             let (rule, action, waiting) = (Some("add members"), Some("AddLearner"), None::<&str>);
             tracing::debug!(target: "operator::x", cluster = "demo", rule, action, waiting, "planned");
             tracing::debug!(target: "operator::x", cluster = "demo", action, "not now");
+            let cluster = NEIGHBOUR_NAME_PREFIX;
+            tracing::debug!(target: "operator::x", cluster, rule, action, waiting, "planned");
         });
         let plan = LoggedPlan::with_action("add members", "AddLearner");
         assert_eq!(take_logged_plans(), LoggedPlans { previous: None, new: vec![plan.clone()] });

@@ -9,6 +9,7 @@
 //! - [`maintenance`]: pausing, maintenance approval and restarts.
 //! - `generic`: arbitrary spec fields, annotations and manifests, and following advice.
 //! - [`manual_changes`]: changes made by hand or by other tools.
+//! - `neighbours`: faulty EtcdClusters in another namespace.
 
 pub mod cluster;
 pub mod data;
@@ -16,6 +17,7 @@ pub mod external;
 pub(crate) mod generic;
 pub mod maintenance;
 pub mod manual_changes;
+pub(crate) mod neighbours;
 
 use std::{fmt, sync::LazyLock};
 
@@ -86,7 +88,7 @@ pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
         maintenance::ACTIONS,
         manual_changes::ACTIONS,
     ];
-    all.into_iter().chain([generic::ACTIONS]).flatten().copied()
+    all.into_iter().chain([neighbours::ACTIONS, generic::ACTIONS]).flatten().copied()
 }
 
 #[derive(Clone, Debug)]

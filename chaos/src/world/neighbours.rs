@@ -1,0 +1,35 @@
+//! Recognizes the operator's calls that concern *neighbours*: EtcdClusters of another tenant, which share the operator
+//! with the scenario's cluster.
+
+use simulator::world::{CallDestination, OutgoingCall};
+
+use super::NAMESPACE;
+use crate::observation::ForbiddenBehavior;
+
+/// The namespace of all neighbours.
+pub const NEIGHBOUR_NAMESPACE: &str = "noisy-neighbours";
+
+/// The start of every neighbour's name, and of [`NEIGHBOUR_NAMESPACE`].
+pub const NEIGHBOUR_NAME_PREFIX: &str = "noisy-neighbour";
+
+pub(super) fn is_in_neighbour_namespace(call: &OutgoingCall) -> bool {
+    path_namespace(call) == Some(NEIGHBOUR_NAMESPACE)
+}
+
+fn path_namespace(call: &OutgoingCall) -> Option<&str> {
+    call.path.split_once("/namespaces/")?.1.split(['/', '?']).next()
+}
+
+/// Detects a write to etcd or to the scenario's namespace whose body names a neighbour. Neighbours run no etcd of their
+/// own, so every write to etcd affects the scenario's cluster.
+pub(super) fn detect_write_for_neighbour(
+    call: &OutgoingCall,
+    body: &[u8],
+) -> Option<ForbiddenBehavior> {
+    let affects_scenario =
+        call.to == CallDestination::Etcd || path_namespace(call) == Some(NAMESPACE);
+    let is_for_neighbour = call.writes
+        && affects_scenario
+        && String::from_utf8_lossy(body).contains(NEIGHBOUR_NAME_PREFIX);
+    is_for_neighbour.then(|| ForbiddenBehavior::WriteForNeighbour(call.name.clone()))
+}

@@ -1,0 +1,128 @@
+//! Creates *neighbours*: faulty EtcdClusters of another tenant, which share the operator with the scenario's cluster.
+//!
+//! Invariants: a correct operator starts no pod for a neighbour. Neighbours exist only in the `sim` world, and dial only
+//! simulated hosts. Creating a neighbour that already exists changes nothing.
+
+use std::{io, sync::Arc};
+
+use chaos::world::{NEIGHBOUR_NAME_PREFIX, NEIGHBOUR_NAMESPACE, WorldOperationError, WorldResult};
+use kube::{api::PostParams, core::Request};
+use serde_json::{Value, json};
+use simulator::world::World as Kubernetes;
+
+use super::{Cluster, KubeErrorContext, User, UserResult, endpoint::CLIENT_PORT};
+
+/// The simulated DNS name of the endpoint that accepts connections and never answers.
+const HANGING_HOST: &str = "hanging.test";
+
+const LARGE_SPEC_BYTES: usize = 1_000_000;
+
+/// serde_json reads at most 128 levels. A spec of this depth exceeds that only within a list of EtcdClusters.
+const DEEP_SPEC_LEVELS: usize = 125;
+
+impl User {
+    pub(crate) async fn create_broken_neighbours(&self, cluster: &Cluster) -> WorldResult {
+        self.create_neighbour(cluster, "invalid", json!({"size": 12, "version": "latest"})).await?;
+        let restore = json!({"bootstrap": {"restore": {"backupRef": {"name": "?watch=true"}}}});
+        self.create_neighbour(cluster, "reference", restore).await?;
+        let windows = json!([{"schedule": "0 2 31 6 *", "duration": "1h"}]);
+        let never_opens = json!({"size": 0, "maintenance": {"windows": windows}});
+        self.create_neighbour(cluster, "window", never_opens).await
+    }
+
+    pub(crate) async fn create_large_neighbour(&self, cluster: &Cluster) -> WorldResult {
+        let patch = json!({"size": 0, "padding": "x".repeat(LARGE_SPEC_BYTES)});
+        self.create_neighbour(cluster, "large", patch).await
+    }
+
+    pub(crate) async fn create_deep_neighbour(&self, cluster: &Cluster) -> WorldResult {
+        // The spec itself is the first level.
+        let nested = (1..DEEP_SPEC_LEVELS).fold(json!(1), |inner, _| json!({"a": inner}));
+        self.create_neighbour(cluster, "deep", json!({"size": 0, "padding": nested})).await
+    }
+
+    pub(crate) async fn create_hanging_neighbours(
+        &self,
+        cluster: &Cluster,
+        count: u32,
+    ) -> WorldResult {
+        let kubernetes = self.kubernetes_for_neighbours()?;
+        let is_running = std::mem::replace(&mut *self.has_hanging_endpoint.lock(), true);
+        if !is_running {
+            start_hanging_endpoint(kubernetes).await.map_err(|error| WorldOperationError::Host {
+                doing: "the endpoint that never answers".to_owned(),
+                why: error.to_string(),
+            })?;
+        }
+        for number in 0..count {
+            let suffix = format!("hanging-{number}");
+            self.create_neighbour(cluster, &suffix, join_patch(HANGING_HOST)).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn create_joining_neighbour(&self, cluster: &Cluster) -> WorldResult {
+        let service = format!("{}-client.{}.svc.cluster.local", cluster.name, self.namespace);
+        self.create_neighbour(cluster, "joining", join_patch(&service)).await
+    }
+
+    fn kubernetes_for_neighbours(&self) -> UserResult<&Kubernetes> {
+        let is_simulated = self.world.pods().is_some() && self.world.program().is_none();
+        let kubernetes = self.world.kubernetes().filter(|_| is_simulated);
+        kubernetes.ok_or_else(|| self.unsupported_in_world_error("create a neighbour"))
+    }
+
+    /// Creates a neighbour of size 1 without TLS. Its spec is otherwise that of `cluster`, with `patch` merged in.
+    async fn create_neighbour(&self, cluster: &Cluster, suffix: &str, patch: Value) -> WorldResult {
+        self.kubernetes_for_neighbours()?;
+        let has_namespace = std::mem::replace(&mut *self.has_neighbours.lock(), true);
+        if !has_namespace {
+            let metadata = json!({"name": NEIGHBOUR_NAMESPACE});
+            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
+            self.create_if_absent("/api/v1/namespaces", &namespace).await?;
+        }
+        let mut spec = cluster.second_cluster(1).to_etcd_cluster_spec();
+        json_patch::merge(&mut spec, &patch);
+        let manifest = json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1",
+            "kind": "EtcdCluster",
+            "metadata": {"name": format!("{NEIGHBOUR_NAME_PREFIX}-{suffix}")},
+            "spec": spec,
+        });
+        let url = format!("/apis/etcd.etcd.io/v1alpha1/namespaces/{NEIGHBOUR_NAMESPACE}/etcdclusters");
+        self.create_if_absent(&url, &manifest).await
+    }
+
+    /// Leaves the response unparsed, because the `managedFields` of a deep spec exceed serde_json's recursion limit.
+    async fn create_if_absent(&self, url: &str, manifest: &Value) -> WorldResult {
+        let doing = "create a neighbour";
+        let body = manifest.to_string().into_bytes();
+        let request = Request::new(url).create(&PostParams::default(), body).context(doing)?;
+        match self.world.kube().request_text(request).await {
+            Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
+            created => created.map(drop).context(doing),
+        }
+    }
+}
+
+fn join_patch(host: &str) -> Value {
+    json!({"bootstrap": {"join": {"endpoints": [format!("http://{host}:{CLIENT_PORT}")]}}})
+}
+
+async fn start_hanging_endpoint(kubernetes: &Kubernetes) -> io::Result<()> {
+    let net = Arc::clone(kubernetes.net());
+    let host = net.add_host("hanging")?;
+    let mut listener = net.bind(host, CLIENT_PORT).await?;
+    kubernetes.resolver().add_static_entry(HANGING_HOST, net.ip(host));
+    let accept_connections = async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            // Reading to the end releases the connection once the operator gives up.
+            let discard = async move {
+                let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
+            };
+            net.spawn(host, Box::pin(discard));
+        }
+    };
+    kubernetes.net().spawn(host, Box::pin(accept_connections));
+    Ok(())
+}

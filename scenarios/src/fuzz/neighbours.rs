@@ -1,0 +1,92 @@
+//! Adds faulty EtcdClusters of another namespace to a small share of the generated scenarios.
+//!
+//! Invariant: the choices come from a random stream of their own, so they change nothing else that a seed generates.
+
+use chaos::targeting::DamageKind;
+use operator::cluster::identity::ALLOW_JOIN_ANNOTATION;
+use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
+use simulator::determinism::Seed;
+
+use crate::{
+    inputs::INPUT_TABLE,
+    scenario::{
+        Action, Instruction, Scenario,
+        actions::{
+            DataEffect,
+            generic::ANNOTATE,
+            neighbours::{
+                CREATE_BROKEN_NEIGHBOURS, CREATE_DEEP_NEIGHBOUR, CREATE_HANGING_NEIGHBOURS,
+                CREATE_JOINING_NEIGHBOUR,
+            },
+        },
+        slot::SlotValue,
+    },
+};
+
+const NEIGHBOURS_PROBABILITY: f64 = 0.05;
+
+/// Kept low, like the size of the specs, because each neighbour costs CPU time for the whole run.
+const HANGING_NEIGHBOUR_COUNT: u32 = 2;
+
+/// For a few seeds, appends the creation of one kind of neighbour to the first step.
+pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
+    let mut random = seed.stream("neighbours");
+    // An older CRD would prune the fields that keep the neighbours from starting members.
+    if !random.random_bool(NEIGHBOURS_PROBABILITY) || scenario.instructions().any(prunes_specs) {
+        return scenario;
+    }
+    let lines = match random.random_range(0..4) {
+        0 => vec![CREATE_BROKEN_NEIGHBOURS.to_instruction()],
+        1 => vec![CREATE_DEEP_NEIGHBOUR.to_instruction()],
+        // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
+        2 if !scenario.instructions().any(deletes_cluster) => {
+            join_attempt(scenario.unscripted, &mut random)
+        }
+        _ => vec![CREATE_HANGING_NEIGHBOURS.with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)])],
+    };
+    if let Some(first) = scenario.steps.first_mut() {
+        first.instructions.extend(lines);
+    }
+    scenario
+}
+
+/// Returns the lines of an attempt to join. In an unscripted scenario, the cluster may allow other joiners first.
+fn join_attempt(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
+    let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
+    let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));
+    let consent = row.and_then(|row| row.valid.choose(random)).map(|value| {
+        let key = SlotValue::Text(ALLOW_JOIN_ANNOTATION.to_owned());
+        ANNOTATE.with_args([key, SlotValue::Quoted(value.clone())])
+    });
+    consent.into_iter().chain([CREATE_JOINING_NEIGHBOUR.to_instruction()]).collect()
+}
+
+fn prunes_specs(line: &Instruction) -> bool {
+    matches!(line, Instruction::Do(Action::Strike(it))
+        if it.fault.definition().damage == Some(DamageKind::Schema))
+}
+
+fn deletes_cluster(line: &Instruction) -> bool {
+    matches!(line, Instruction::Do(Action::User(it)) if it.row.data == DataEffect::Ends)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::parse;
+
+    #[test]
+    fn a_few_seeds_get_neighbours_of_every_cheap_kind() {
+        let text = "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster\n";
+        let plain = parse(text).expect("a scenario");
+        let all = (0..2_000).map(|seed| maybe_add_neighbours(plain.clone(), Seed(seed)));
+        let changed: Vec<Scenario> = all.filter(|it| *it != plain).collect();
+        assert!((60..140).contains(&changed.len()), "{}", changed.len());
+        for scenario in &changed {
+            assert_eq!(parse(&scenario.to_string()).as_ref(), Ok(scenario));
+        }
+        for word in ["broken", "nested", "hanging", "joins", ALLOW_JOIN_ANNOTATION] {
+            assert!(changed.iter().any(|it| it.to_string().contains(word)), "{word}");
+        }
+    }
+}

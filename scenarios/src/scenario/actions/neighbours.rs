@@ -1,0 +1,53 @@
+//! Actions of another tenant, who creates faulty EtcdClusters (*neighbours*) in another namespace.
+
+use super::{ACTION_DEFAULTS, ActionDefinition};
+
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
+    &CREATE_BROKEN_NEIGHBOURS,
+    &CREATE_LARGE_NEIGHBOUR,
+    &CREATE_DEEP_NEIGHBOUR,
+    &CREATE_HANGING_NEIGHBOURS,
+    &CREATE_JOINING_NEIGHBOUR,
+];
+
+/// Neighbours may exist before the scenario's cluster does.
+const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
+    ActionDefinition { tell: |_, _| Ok(()), ..ACTION_DEFAULTS };
+
+pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition {
+    words: "create broken neighbours",
+    meaning: "another namespace gets three EtcdClusters: one with an invalid spec, one with a \
+        reference named `?watch=true`, and one with a maintenance window on 31 June",
+    act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
+    ..NEIGHBOUR_ACTION_DEFAULTS
+};
+
+static CREATE_LARGE_NEIGHBOUR: ActionDefinition = ActionDefinition {
+    words: "create a neighbour with a huge spec",
+    meaning: "another namespace gets an EtcdCluster whose spec has 1 MB",
+    act: |user, cluster, _| Box::pin(user.create_large_neighbour(cluster)),
+    ..NEIGHBOUR_ACTION_DEFAULTS
+};
+
+pub(crate) static CREATE_DEEP_NEIGHBOUR: ActionDefinition = ActionDefinition {
+    words: "create a neighbour with a deeply nested spec",
+    meaning: "another namespace gets an EtcdCluster whose spec is nested 125 levels deep",
+    act: |user, cluster, _| Box::pin(user.create_deep_neighbour(cluster)),
+    ..NEIGHBOUR_ACTION_DEFAULTS
+};
+
+pub(crate) static CREATE_HANGING_NEIGHBOURS: ActionDefinition = ActionDefinition {
+    words: "create a hanging neighbour <times> times",
+    meaning: "another namespace gets this many EtcdClusters, which join an endpoint that accepts \
+        connections and never answers",
+    act: |user, cluster, it| Box::pin(user.create_hanging_neighbours(cluster, it.number())),
+    ..NEIGHBOUR_ACTION_DEFAULTS
+};
+
+pub(crate) static CREATE_JOINING_NEIGHBOUR: ActionDefinition = ActionDefinition {
+    words: "create a neighbour that joins the cluster",
+    meaning: "another namespace gets an EtcdCluster that tries to join the scenario's cluster \
+        without its consent",
+    act: |user, cluster, _| Box::pin(user.create_joining_neighbour(cluster)),
+    ..NEIGHBOUR_ACTION_DEFAULTS
+};
