@@ -23,9 +23,9 @@ watchNamespaces: []
 # Restricted mode rejects privileged pod fields, externalIPs, and any ServiceAccounts, issuers and join targets that are
 # not listed here. See docs/operator/multi-tenancy.md.
 restricted: false
-allowedServiceAccounts: []
-allowedIssuers: []
-allowedJoinTargets: []
+allowedServiceAccounts: [] # NAME or NAMESPACE/NAME
+allowedIssuers: [] # NAME, KIND/NAME or Issuer/*
+allowedJoinTargets: [] # HOST or *.SUFFIX; a list that is not empty also applies without restricted mode
 
 # After an operator upgrade: how many clusters restart their members at once, and how many clusters with a failed
 # restart halt the rollout.
