@@ -131,3 +131,18 @@ spec:
           annotations:
             runbook_url: docs/runbooks/by-alert.md#the-operator-is-not-reconciling
             summary: 'no etcd operator replica is the leader'
+        - alert: EtcdOperatorQueueBacklog
+          expr: etcd_operator_queue_oldest_wait_seconds > 60
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            runbook_url: docs/runbooks/by-alert.md#clusters-wait-in-the-operators-queue
+            summary: 'etcd clusters wait for more than a minute to be reconciled by operator pod {{ $labels.pod }}'
+        - alert: EtcdOperatorCacheNotSynced
+          expr: etcd_operator_unsynced_caches > 0
+          for: 10m
+          labels: {severity: critical}
+          annotations:
+            runbook_url: docs/runbooks/by-alert.md#the-operator-is-not-reconciling
+            summary: 'a watch cache of etcd operator pod {{ $labels.pod }} has not synced for 10 minutes'
+            description: 'The operator log and /readyz name the resource that cannot be listed.'

@@ -59,6 +59,25 @@ tests:
           - {labels: '{alertname="EtcdOperatorNoLeader"}', value: 1}
           - {labels: '{alertname="EtcdReconcileStalled"}', value: 1}
 
+  - name: a lasting queue backlog or unsynced cache alerts, but a brief one does not
+    interval: 1m
+    input_series:
+      - {series: 'etcd_operator_leading', values: 1x60}
+      - {series: 'etcd_operator_queue_oldest_wait_seconds{pod="stuck"}', values: 61x60}
+      - {series: 'etcd_operator_unsynced_caches{pod="stuck"}', values: 1x60}
+      - {series: 'etcd_operator_queue_oldest_wait_seconds{pod="starting"}', values: 90x3 60x57}
+      - {series: 'etcd_operator_unsynced_caches{pod="starting"}', values: 5x8 0x52}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: 'count by (alertname, pod) (ALERTS{alertstate="firing"})'
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="EtcdOperatorQueueBacklog", pod="stuck"}', value: 1}]
+      - expr: 'count by (alertname, pod) (ALERTS{alertstate="firing"})'
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="EtcdOperatorCacheNotSynced", pod="stuck"}', value: 1}
+          - {labels: '{alertname="EtcdOperatorQueueBacklog", pod="stuck"}', value: 1}
+
   - name: a backup is missing, a certificate expires, a database fills up, an upgrade hangs
     interval: 1m
     input_series:
