@@ -1,6 +1,6 @@
 //! Measures CPU time and memory through Linux's `/proc`. CPU time includes exited threads, but not other processes.
 
-use std::{fs, time::Duration};
+use std::{fs, io, time::Duration};
 
 pub use crate::compat::cost::*;
 use scenarios::cli::memory_usage::memory_kib;
@@ -22,12 +22,17 @@ pub fn measure_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 /// Panics if `/proc/self/stat` cannot be read.
 #[must_use]
 pub fn process_cpu_time() -> Duration {
-    let text = fs::read_to_string("/proc/self/stat").expect("/proc/self/stat is readable on Linux");
+    cpu_time_of("self").expect("/proc/self/stat is readable on Linux")
+}
+
+/// Returns the user and system CPU time of `process`, which is a PID or `self`.
+pub(crate) fn cpu_time_of(process: &str) -> io::Result<Duration> {
+    let text = fs::read_to_string(format!("/proc/{process}/stat"))?;
     // Skip the program name, which is in parentheses and may contain spaces.
     let (_, fields) = text.rsplit_once(')').unwrap_or_default();
     let of_user_and_system = fields.split_whitespace().skip(11).take(2);
     let ticks = of_user_and_system.filter_map(|field| field.parse::<u32>().ok());
-    PROC_CLOCK_TICK * ticks.sum::<u32>()
+    Ok(PROC_CLOCK_TICK * ticks.sum::<u32>())
 }
 
 /// Returns a memory figure of `process` in MiB. `line` names the figure in `/proc/<process>/status`, such as `VmRSS`.

@@ -9,6 +9,7 @@ pub mod growth;
 pub mod idle;
 pub mod members;
 pub mod runs;
+pub mod scale;
 pub mod served;
 pub mod targets;
 

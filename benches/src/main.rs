@@ -8,6 +8,7 @@ use benches::{
     by_hand::{self, ByHandOptions},
     growth::{self, ScalingCurve},
     idle::{self, IdleOptions},
+    scale::{self, ScaleOptions},
     served::{self, BinaryPaths},
     targets,
 };
@@ -54,6 +55,8 @@ enum Command {
         #[command(flatten)]
         programs: BinaryPaths,
     },
+    /// Measure an operator process with thousands of clusters that use TLS, at rest and while a tenth of them hang.
+    Scale(ScaleOptions),
 }
 
 fn main() -> ExitCode {
@@ -70,6 +73,7 @@ fn main() -> ExitCode {
         Command::Served { idle, programs } => {
             served::run_real_time_idle_benchmark(&programs, idle).and_then(|took| print_json(&took))
         }
+        Command::Scale(options) => scale::report(&options).map_err(Into::into),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

@@ -57,7 +57,7 @@ pub struct OperatorMeasurements {
     pub answers_ms: Vec<f64>,
 }
 
-struct KillOnDrop(Child);
+pub(crate) struct KillOnDrop(pub(crate) Child);
 
 impl Drop for KillOnDrop {
     fn drop(&mut self) {
@@ -150,6 +150,15 @@ async fn client_from_kubeconfig(kubeconfig: &Path) -> Result<Client, Box<dyn Err
     Ok(Client::try_from(Config::from_custom_kubeconfig(read, &options).await?)?)
 }
 
+/// Returns the operator's response to a request for `/metrics`, including the HTTP headers.
+pub(crate) async fn fetch_metrics(address: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect(address).await?;
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+    let mut text = String::new();
+    stream.read_to_string(&mut text).await?;
+    Ok(text)
+}
+
 struct RequestCounts {
     all: f64,
     writes: f64,
@@ -157,10 +166,7 @@ struct RequestCounts {
 
 impl RequestCounts {
     async fn scrape(address: &str) -> io::Result<Self> {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await?;
+        let text = fetch_metrics(address).await?;
         let counts = text.lines().filter_map(|line| {
             let series = line.strip_prefix("etcd_operator_api_requests_total{")?;
             let (labels, count) = series.split_once("} ")?;

@@ -1,0 +1,240 @@
+//! Measures an operator process with thousands of clusters, against stand-ins for Kubernetes and etcd.
+//!
+//! Invariants: figures are printed only if every cluster and user is ready before and after the rest period. Progress
+//! goes to standard error, and figures to standard output.
+
+mod api_server;
+mod members;
+mod process;
+mod store;
+mod workloads;
+mod world;
+
+use std::{
+    collections::BTreeMap, io, path::PathBuf, process::ExitStatus, sync::Arc, time::Duration,
+};
+
+use clap::{Args, value_parser};
+use tokio::{
+    net::TcpListener,
+    runtime::Builder,
+    time::{Instant, interval, sleep},
+};
+
+use process::OperatorProcess;
+use world::{ClusterIndex, SharedWorld};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the operator must not have written anything before it counts as being at rest.
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
+/// The longest queue that counts as being at rest: one second of idle checks.
+const RESTING_QUEUE_DEPTH: f64 = 50.0;
+/// How long the operator may go without a write while work remains. Longer than its longest backoff.
+const STALL_TIMEOUT: Duration = Duration::from_secs(90);
+const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
+/// The edits start with the outage and continue for a minute, however long each one waits.
+const EDITS: usize = 300;
+const EDIT_INTERVAL: Duration = Duration::from_millis(200);
+/// A prime, so that consecutive edits go to different namespaces.
+const EDIT_STRIDE: usize = 7919;
+const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
+
+/// The flags of `report scale`.
+#[derive(Clone, Debug, Args)]
+pub struct ScaleOptions {
+    /// The path of the operator binary.
+    #[arg(long, value_name = "PATH")]
+    operator: PathBuf,
+    /// The numbers of clusters to measure, separated by commas.
+    #[arg(long, value_delimiter = ',', default_value = "1000,10000", value_parser = value_parser!(u32).range(10..=100_000))]
+    clusters: Vec<u32>,
+    /// How long to measure the operator at rest. It should cover the interval between checks of an idle cluster.
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = value_parser!(u64).range(1..=86_400))]
+    rest: u64,
+}
+
+/// Why the benchmark failed. Each message continues "failed to".
+#[derive(Debug, thiserror::Error)]
+pub enum ScaleError {
+    #[error("create a network namespace, which needs unprivileged user namespaces: {0}")]
+    Namespace(#[source] io::Error),
+    #[error("start the operator {}: {source}", path.display())]
+    Start { path: PathBuf, source: io::Error },
+    #[error("run the benchmark: {0}")]
+    Io(#[from] io::Error),
+    #[error("run the benchmark: the operator exited with {0}")]
+    OperatorExited(ExitStatus),
+    #[error("bring the clusters to rest: {0}")]
+    NotAtRest(String),
+    #[error("measure spec edits: the operator wrote nothing for {0} edited clusters")]
+    UnansweredEdits(usize),
+}
+
+/// Runs the benchmark for each number of clusters and prints the results. Moves the process into a new network
+/// namespace, so the process must have only one thread.
+///
+/// # Errors
+///
+/// Fails if the namespace cannot be created, the operator exits, or the clusters do not become and stay ready.
+pub fn report(options: &ScaleOptions) -> Result<(), ScaleError> {
+    process::enter_network_namespace().map_err(ScaleError::Namespace)?;
+    for clusters in &options.clusters {
+        // Dropping the runtime closes the stand-ins' connections.
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(measure_fleet(options, *clusters))?;
+    }
+    Ok(())
+}
+
+async fn measure_fleet(options: &ScaleOptions, clusters: u32) -> Result<(), ScaleError> {
+    let world = SharedWorld::default();
+    for index in 0..clusters {
+        workloads::create_cluster(&mut world.lock().store, ClusterIndex(index));
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let operator = OperatorProcess::start(&options.operator, listener.local_addr()?)
+        .map_err(|source| ScaleError::Start { path: options.operator.clone(), source })?;
+    let mut run = Run { world: Arc::clone(&world), operator, clusters };
+    let result = tokio::select! {
+        Err(error) = api_server::serve(listener, Arc::clone(&world)) => Err(ScaleError::Io(error)),
+        Err(error) = members::serve(world) => Err(ScaleError::Io(error)),
+        result = run.measure(Duration::from_secs(options.rest)) => result,
+    };
+    result.inspect_err(|_| run.print_diagnostics())
+}
+
+struct Run {
+    world: SharedWorld,
+    operator: OperatorProcess,
+    clusters: u32,
+}
+
+impl Run {
+    async fn measure(&mut self, rest: Duration) -> Result<(), ScaleError> {
+        self.wait_until_at_rest().await?;
+        self.measure_rest(rest).await?;
+        self.measure_edits_during_outage().await
+    }
+
+    /// Returns whether all clusters and users are ready, and a description of how many are.
+    fn readiness(&self) -> (bool, String) {
+        let (world, all) = (self.world.lock(), self.clusters as usize);
+        let all_users = all * workloads::USERS.len();
+        let (clusters, users) = (world.count_ready("etcdclusters"), world.count_ready("etcdusers"));
+        let summary =
+            format!("{clusters} of {all} clusters and {users} of {all_users} users are ready");
+        (clusters == all && users == all_users, summary)
+    }
+
+    async fn wait_until_at_rest(&mut self) -> Result<(), ScaleError> {
+        let start = Instant::now();
+        let limit = STALL_TIMEOUT + SETTLE_TIMEOUT_PER_CLUSTER * self.clusters;
+        loop {
+            sleep(PROGRESS_INTERVAL).await;
+            self.operator.ensure_running()?;
+            let queued = self.operator.metric("etcd_operator_queue_depth").await?;
+            let (is_ready, summary) = self.readiness();
+            let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
+            let summary = format!("{summary}, {queued:.0} queued, last write {quiet:.0?} ago");
+            let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
+            eprintln!(
+                "{:.0?}: {summary}; operator: {cpu:.0?} of CPU, {mib:.0} MiB",
+                start.elapsed()
+            );
+            if is_ready && quiet >= QUIET_PERIOD && queued <= RESTING_QUEUE_DEPTH {
+                return Ok(());
+            }
+            if start.elapsed() > limit || (!is_ready && quiet > STALL_TIMEOUT) {
+                return Err(ScaleError::NotAtRest(summary));
+            }
+        }
+    }
+
+    async fn measure_rest(&mut self, rest: Duration) -> Result<(), ScaleError> {
+        eprintln!("resting for {rest:?}");
+        let requests_before = self.operator.metric(REQUESTS_METRIC).await?;
+        self.world.lock().requests.clear();
+        let (start, cpu_before) = (Instant::now(), self.operator.cpu_time()?);
+        sleep(rest).await;
+        self.operator.ensure_running()?;
+        let (cpu, elapsed) =
+            (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
+        let requests = self.operator.metric(REQUESTS_METRIC).await? - requests_before;
+        if let (false, summary) = self.readiness() {
+            return Err(ScaleError::NotAtRest(format!("after the rest period, {summary}")));
+        }
+        let (clusters, cores) = (f64::from(self.clusters), cpu.div_duration_f64(elapsed));
+        let (resident, peak) =
+            (self.operator.memory_mib("VmRSS:")?, self.operator.memory_mib("VmHWM:")?);
+        println!("{clusters} clusters, at rest for {elapsed:.0?}");
+        println!(
+            "  memory: {resident:.0} MiB ({:.1} KiB per cluster); peak since the start {peak:.0} MiB",
+            resident * 1024.0 / clusters
+        );
+        println!("  CPU: {cores:.3} cores ({:.4} millicores per cluster)", cores * 1e3 / clusters);
+        let scale = 300.0 / elapsed.as_secs_f64();
+        print_requests(requests, &self.world.lock().requests, scale, clusters);
+        Ok(())
+    }
+
+    async fn measure_edits_during_outage(&mut self) -> Result<(), ScaleError> {
+        eprintln!("editing {EDITS} specs while a tenth of the clusters hang");
+        let healthy: Vec<_> =
+            (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_in_outage()).collect();
+        workloads::start_outage(&mut self.world.lock(), self.clusters);
+        let mut ticks = interval(EDIT_INTERVAL);
+        for edit in 0..EDITS {
+            ticks.tick().await;
+            self.world.lock().edit_spec(healthy[edit * EDIT_STRIDE % healthy.len()]);
+        }
+        let deadline = Instant::now() + STALL_TIMEOUT;
+        loop {
+            ticks.tick().await;
+            self.operator.ensure_running()?;
+            let unanswered = self.world.lock().open_edits.len();
+            if unanswered == 0 {
+                break;
+            }
+            if Instant::now() > deadline {
+                return Err(ScaleError::UnansweredEdits(unanswered));
+            }
+        }
+        let mut latencies = std::mem::take(&mut self.world.lock().edit_latencies);
+        let slow = latencies.iter().filter(|it| **it > Duration::from_secs(1)).count();
+        latencies.sort_unstable();
+        let [p50, p99, max] =
+            [50, 99, 100].map(|percent| latencies[(EDITS * percent).div_ceil(100) - 1]);
+        let (_, summary) = self.readiness();
+        println!("  with a tenth hanging, from a spec edit to the first write ({EDITS} edits):");
+        println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} over 1 s");
+        println!("    peak memory {:.0} MiB; {summary}", self.operator.memory_mib("VmHWM:")?);
+        Ok(())
+    }
+
+    fn print_diagnostics(&self) {
+        let world = self.world.lock();
+        for resource in ["etcdclusters", "etcdusers"] {
+            if let Some(object) = world.store.objects_after(resource, "").find(|it| !it.is_ready) {
+                eprintln!("status of {resource} {}: {:#}", object.key, object.parse()["status"]);
+            }
+        }
+        eprintln!("API requests: {:#?}", world.requests);
+        eprintln!("end of the operator's log:\n{}", self.operator.log_tail());
+    }
+}
+
+/// Prints the requests at rest. `total` is the operator's own count, and `scale` converts a count to five minutes.
+fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clusters: f64) {
+    let count = |part: &str| {
+        let matching = by_kind.iter().filter(|(kind, _)| kind.contains(part));
+        matching.map(|(_, count)| *count).sum::<u64>() as f64 * scale
+    };
+    let (total, leases, watches) = (total * scale, count(" leases"), count("WATCH "));
+    let others = (total - leases - watches).max(0.0);
+    println!("  API requests in five minutes: {total:.0} ({:.3} per cluster)", total / clusters);
+    println!(
+        "    {leases:.0} for the Lease, {watches:.0} watch renewals, {others:.0} others ({:.3} per cluster)",
+        others / clusters
+    );
+    eprintln!("requests during the rest period: {by_kind:?}");
+}
