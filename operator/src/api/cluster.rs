@@ -19,6 +19,7 @@ use super::{
     schema,
     version::DEFAULT_VERSION,
 };
+use crate::k8s::spec_filter::OverLimitSpec;
 
 /// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
 pub const MAX_CLUSTER_SIZE: u32 = 9;
@@ -158,7 +159,8 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdCluster::crd()));
         let mut written = Value::deserialize(written)?;
         redact_secret_keys(&mut written);
-        let wants_encryption = mentions_encryption(&written);
+        let wants_encryption = OverLimitSpec::from_spec(&written)
+            .map_or_else(|| mentions_encryption(&written), |it| it.mentions_encryption);
         let mut input = ParsedSpec::parse(written, &SCHEMA);
         let version: Option<String> = input.take_field("version");
         let mut spec = Self {

@@ -14,13 +14,16 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::SpecError;
-use crate::k8s::quantity;
+use crate::k8s::{quantity, spec_filter::OverLimitSpec};
 
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 
 /// Fields that users may set by giving a scalar to the parent object: `storage: 8Gi` means `storage: {size: 8Gi}`.
 const SCALAR_SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
+
+/// The largest edit distance at which a field name is taken for a misspelling of another.
+const MAX_TYPOS: usize = 2;
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
@@ -56,6 +59,10 @@ fn strip_descriptions(schema: &mut Value) {
 
 impl ParsedSpec {
     pub(super) fn parse(written: Value, schema: &Value) -> Self {
+        if let Some(over_limit) = OverLimitSpec::from_spec(&written) {
+            let errors = vec![SpecError::for_unparsed_spec(&over_limit.message())];
+            return Self { fields: Map::new(), errors };
+        }
         let mut errors = Vec::new();
         let read = SpecParser(&mut errors).parse_value(written, schema, "spec");
         let fields = if let Some(Value::Object(fields)) = read { fields } else { Map::new() };
@@ -68,8 +75,8 @@ impl ParsedSpec {
             Ok(value) => Some(value),
             Err(error) => {
                 let path = format!("spec.{field}");
-                self.errors
-                    .push(SpecError { message: format!("{path} is invalid: {error}"), path });
+                let message = format!("{path} is invalid: {error}");
+                SpecError::new(&path, &message).add_to(&mut self.errors);
                 None
             }
         }
@@ -80,7 +87,7 @@ impl ParsedSpec {
         self,
         validate: impl FnOnce() -> Vec<SpecError>,
     ) -> Vec<SpecError> {
-        if self.errors.is_empty() { validate() } else { self.errors }
+        if self.errors.is_empty() { SpecError::bounded_list(validate()) } else { self.errors }
     }
 }
 
@@ -89,7 +96,7 @@ struct SpecParser<'a>(&'a mut Vec<SpecError>);
 
 impl SpecParser<'_> {
     fn record_field_error(&mut self, path: &str, message: String) -> Option<Value> {
-        self.0.push(SpecError { path: path.to_owned(), message });
+        SpecError::new(path, &message).add_to(self.0);
         None
     }
 
@@ -135,7 +142,7 @@ impl SpecParser<'_> {
                 Map::from_iter([(name.to_owned(), bare)])
             }
         };
-        let before = self.0.len();
+        let before = SpecError::total(self.0);
         let mut read = Map::new();
         for (name, value) in drop_shadowing_defaults(written, schema) {
             let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
@@ -149,7 +156,7 @@ impl SpecParser<'_> {
         let required = schema["required"].as_array().into_iter().flatten();
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
-            Some(_) if self.0.len() > before => None,
+            Some(_) if SpecError::total(self.0) > before => None,
             Some(name) => self.record_field_error(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }
@@ -318,6 +325,9 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
 
 /// Whether `written` equals `known`, ignoring case and up to two typos.
 pub(super) fn is_similar_name(written: &str, known: &str) -> bool {
+    if written.len().abs_diff(known.len()) > MAX_TYPOS {
+        return false;
+    }
     let (written, known) = (written.to_ascii_lowercase(), known.to_ascii_lowercase());
     let mut row: Vec<usize> = (0..=known.len()).collect();
     for (at, letter) in written.bytes().enumerate() {
@@ -329,7 +339,7 @@ pub(super) fn is_similar_name(written: &str, known: &str) -> bool {
         }
     }
     let distance = row.last().copied().unwrap_or_default();
-    distance <= 2 && distance * 2 < known.len()
+    distance <= MAX_TYPOS && distance * 2 < known.len()
 }
 
 #[cfg(test)]
@@ -499,5 +509,21 @@ mod tests {
             assert_eq!(target(revision).as_deref(), Ok("812344"));
         }
         assert!(target(json!("8Gi")).is_err_and(|why| why.contains("neither an etcd revision")));
+    }
+
+    #[test]
+    fn a_spec_over_the_limit_has_only_that_error() {
+        for mentions_encryption in [false, true] {
+            let measured =
+                json!({"bytes": 900, "depth": 125, "mentions_encryption": mentions_encryption});
+            let marker = json!({"etcd.etcd.io/over-limit": measured});
+            let expected = "spec is nested 125 levels deep: the maximum is 64";
+            let cluster = parse_cluster_spec(marker.clone());
+            assert_eq!(cluster.refused.join("; "), expected);
+            assert!(cluster.refused[0].affects_backups());
+            assert_eq!(cluster.encryption_unclear, mentions_encryption);
+            let user: EtcdUserSpec = serde_json::from_value(marker).expect("a user");
+            assert_eq!(user.refused.join("; "), expected);
+        }
     }
 }

@@ -98,7 +98,9 @@ impl MaintenanceWindow {
         })
     }
 
-    fn parse_fields(&self) -> Result<(Schedule, SignedDuration, TimeZone), InvalidWindow> {
+    pub(super) fn parse_fields(
+        &self,
+    ) -> Result<(Schedule, SignedDuration, TimeZone), InvalidWindow> {
         let Self { schedule, duration, time_zone } = self;
         let read: Schedule =
             schedule.parse().map_err(|_| InvalidWindow::Schedule(schedule.clone()))?;
@@ -195,5 +197,12 @@ mod tests {
         assert!(error("Sat 02:00", "4h", "UTC").starts_with("schedule is"));
         assert!(error("0 2 * * 6", "4", "UTC").starts_with("duration is"));
         assert!(error("0 2 * * 6", "4h", "Berlin").starts_with("timeZone is"));
+    }
+
+    #[test]
+    fn an_impossible_window_never_opens_and_a_rare_one_does() {
+        let state_of = |schedule| state(schedule, "4h", None, "2026-12-24T00:00:00Z");
+        assert_eq!(state_of("0 2 31 6 *"), MaintenanceWindowState::Closed(None));
+        assert_eq!(state_of("0 2 29 2 *"), closed("2028-02-29T02:00:00Z"));
     }
 }

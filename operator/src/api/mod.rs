@@ -12,6 +12,7 @@ mod cluster;
 mod conditions;
 mod defragmentation;
 mod encryption;
+mod field_selector;
 mod flags;
 mod input;
 pub(crate) mod legacy_messages;
@@ -20,8 +21,10 @@ pub(crate) mod mounts;
 mod network_policy;
 mod options;
 mod permissive_crd;
+mod pod_security;
 mod pod_spec;
 mod pod_template;
+mod references;
 mod restore_status;
 pub mod restore_target;
 mod rules;
@@ -32,6 +35,7 @@ mod status;
 mod storage;
 mod store;
 mod strict_decode;
+mod tenant_policy;
 mod tls;
 mod user;
 pub mod version;
@@ -80,8 +84,11 @@ pub use store::{
     STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping, SecretReference, ServerSideEncryption, Store,
     VolumeStore,
 };
+pub use tenant_policy::TenantPolicy;
 pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
-pub use user::{Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, user_crd};
+pub use user::{
+    Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, MAX_USERS_PER_CLUSTER, user_crd,
+};
 pub(crate) use workload_identity::google_audiences;
 
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.

@@ -2,13 +2,17 @@
 //!
 //! Invariants: users cannot override the etcd container's image, command or probes, or the operator's volumes.
 
-use std::path::{Component, Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Component, Path, PathBuf},
+};
 
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Map, Value, json};
 
 use super::{
     PodTemplate,
+    field_selector::select_fields,
     mounts::{CA_BUNDLE_MOUNT, CONFIG_MOUNT, DATA_MOUNT, TLS_MOUNT},
     strict_decode::strict_decode_error,
 };
@@ -126,6 +130,14 @@ impl PodTemplate {
         array_items(&self.spec, "containers").filter(|it| it["name"] != ETCD_CONTAINER)
     }
 
+    /// Returns the containers of every kind, each with its path.
+    pub(super) fn all_containers(&self) -> impl Iterator<Item = (String, &Map<String, Value>)> {
+        let lists = ["containers[]", "initContainers[]", "ephemeralContainers[]"].into_iter();
+        let found =
+            lists.flat_map(move |it| select_fields(&self.spec, "spec.podTemplate.spec", it));
+        found.filter_map(|(path, container)| Some((path, container.as_object()?)))
+    }
+
     /// Whether pod readiness depends on more than etcd: on sidecars (including native sidecars) or on readiness gates.
     pub(crate) fn has_extra_readiness_checks(&self) -> bool {
         let mut init_containers = array_items(&self.spec, "initContainers");
@@ -161,6 +173,10 @@ impl PodTemplate {
                 }
                 _ => pod[field] = value.clone(),
             }
+        }
+        let etcd = pod.pointer_mut("/containers/0").filter(|it| it["name"] == ETCD_CONTAINER);
+        if let Some(Value::Array(variables)) = etcd.and_then(|it| it.get_mut("env")) {
+            override_repeated_variables(variables);
         }
     }
 }
@@ -215,25 +231,33 @@ fn array_items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<I
     spec.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
-/// Merges the user's `etcd` container into the generated one. The user's environment variables take precedence, except
-/// for `POD_NAME`.
+/// Merges the user's `etcd` container into the generated one. Appends the user's environment variables, except for
+/// `POD_NAME`.
 fn merge_etcd_container(etcd: &mut Value, container: &Value) {
     for field in ALLOWED_CONTAINER_FIELDS {
         match (field, &container[field]) {
             (_, Value::Null) => {}
             ("env", Value::Array(variables)) => {
                 for variable in variables.iter().filter(|it| it["name"] != "POD_NAME") {
-                    let known = etcd["env"].as_array_mut().into_iter().flatten();
-                    match known.into_iter().find(|it| it["name"] == variable["name"]) {
-                        Some(known) => *known = variable.clone(),
-                        None => push_json_item(&mut etcd["env"], variable.clone()),
-                    }
+                    push_json_item(&mut etcd["env"], variable.clone());
                 }
             }
             (_, Value::Array(items)) => {
                 items.iter().for_each(|item| push_json_item(&mut etcd[field], item.clone()));
             }
             (_, value) => etcd[field] = value.clone(),
+        }
+    }
+}
+
+/// Keeps one environment variable of each name: the last one, at the position of the first.
+fn override_repeated_variables(variables: &mut Vec<Value>) {
+    let mut positions = BTreeMap::new();
+    for variable in std::mem::take(variables) {
+        let at = *positions.entry(variable["name"].to_string()).or_insert(variables.len());
+        match variables.get_mut(at) {
+            Some(earlier) => *earlier = variable,
+            None => variables.push(variable),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Every error names the field and says how to fix it. Checks that need the cluster's state are in [`crate::validate`].
 
-use jiff::{Span, Timestamp};
+use jiff::Span;
 
 use super::{
     AutoCompactionMode, BackupOptions, Bootstrap, ClientService, Continuous, EtcdBackupSpec,
@@ -10,11 +10,15 @@ use super::{
     Store, TlsOptions, contains_age_secret_key,
     flags::{flag_conflict, flag_error},
     google_audiences, parse_recipients,
+    references::object_name_errors,
 };
 
 /// The annotation that stops Argo CD from deleting PVCs. The operator sets this annotation itself, so validation
 /// rejects it in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
+
+/// The limit that the strict schema states for labels. Choosing the labels of a backup pod takes quadratic time.
+const MAX_POD_LABELS: usize = 64;
 
 pub(super) type ValidationErrors = Vec<String>;
 
@@ -42,12 +46,25 @@ impl EtcdClusterSpec {
         ]
         .concat()
     }
+
+    pub(crate) fn pod_label_count_error(&self) -> Option<SpecError> {
+        let path = "spec.podTemplate.metadata.labels";
+        (self.pod_template.metadata.labels.len() > MAX_POD_LABELS).then(|| {
+            SpecError::new(
+                path,
+                &format!("{path} has more than {MAX_POD_LABELS} labels: remove some"),
+            )
+        })
+    }
 }
 
 impl EtcdBackupSpec {
     pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let messages = self.store.iter().flat_map(|it| it.validation_errors("spec.store"));
-        SpecError::from_messages("spec.store", messages)
+        let cluster = [("spec.clusterRef.name".to_owned(), self.cluster_ref.name.as_str())];
+        let store = self.store.iter().flat_map(|it| it.references("spec.store"));
+        let names = object_name_errors(cluster.into_iter().chain(store));
+        [names, SpecError::from_messages("spec.store", messages)].concat()
     }
 }
 
@@ -57,17 +74,19 @@ impl EtcdUserSpec {
         let ambiguous = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
         let messages = ambiguous
             .map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"));
-        SpecError::from_messages("spec.permissions", messages)
+        let cluster = [("spec.clusterRef.name".to_owned(), self.cluster_ref.name.as_str())];
+        [object_name_errors(cluster), SpecError::from_messages("spec.permissions", messages)]
+            .concat()
     }
 }
 
 impl EtcdOptions {
-    fn validation_errors(&self) -> ValidationErrors {
+    fn validation_errors(&self) -> impl Iterator<Item = String> {
         let flags = self.flags.iter();
         let invalid = flags.filter_map(|(name, value)| Some((name, flag_error(name, value)?)));
         let invalid = invalid.map(|(name, why)| format!("spec.options.flags.{name} {why}"));
         let conflict = flag_conflict(&self.flags).map(|why| format!("spec.options.flags: {why}"));
-        invalid.chain(conflict).chain(self.compaction_retention_error()).collect()
+        invalid.chain(conflict).chain(self.compaction_retention_error())
     }
 
     fn compaction_retention_error(&self) -> Option<String> {
@@ -98,8 +117,7 @@ impl TlsOptions {
 impl Maintenance {
     fn validation_errors(&self) -> ValidationErrors {
         let windows = self.windows.iter().enumerate();
-        let invalid =
-            windows.filter_map(|(at, it)| Some((at, it.state_at(Timestamp::UNIX_EPOCH).err()?)));
+        let invalid = windows.filter_map(|(at, it)| Some((at, it.parse_fields().err()?)));
         invalid.map(|(at, why)| format!("spec.maintenance.windows[{at}].{why}")).collect()
     }
 }

@@ -1,47 +1,83 @@
 //! Five-field cron schedules. They are evaluated in UTC, so that daylight saving time never repeats or skips an hour.
+//!
+//! Invariants: a search covers at most 40 years, the longest gap between two years with the same calendar. A schedule
+//! that never fires is not searched at all, because croner would go on to the year 5000.
 
 use std::str::FromStr;
 
 use chrono::{DateTime, Utc};
 use croner::{
-    Cron,
+    Cron, CronPattern, Weekday,
     errors::CronError,
     parser::{CronParser, Seconds, Year},
+    time::days_in_month,
 };
 use jiff::Timestamp;
 
+const MAX_SCHEDULE_CHARS: usize = 255;
+
 /// A parsed five-field cron schedule.
 #[derive(Clone, Debug)]
-pub struct Schedule(Cron);
+pub struct Schedule {
+    cron: Cron,
+    ever_fires: bool,
+}
 
 impl FromStr for Schedule {
     type Err = CronError;
 
     /// Parses a five-field cron expression. Rejects six fields, whose meaning would be ambiguous.
     fn from_str(text: &str) -> Result<Self, CronError> {
+        if text.chars().count() > MAX_SCHEDULE_CHARS {
+            let why = format!("a schedule has at most {MAX_SCHEDULE_CHARS} characters");
+            return Err(CronError::InvalidPattern(why));
+        }
         let parser =
             CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
-        parser.parse(text.trim()).map(Self)
+        let cron = parser.parse(text.trim())?;
+        Ok(Self { ever_fires: ever_fires(&cron.pattern), cron })
     }
+}
+
+/// Whether `pattern` matches any time in the 14 possible calendars: a leap year or a common year, starting on any day
+/// of the week. In them every date falls on every weekday, and only February has two lengths.
+fn ever_fires(pattern: &CronPattern) -> bool {
+    const LEAP_YEAR: i32 = 2024;
+    const COMMON_YEAR: i32 = 2025;
+    let has_matching_day = |(year, month): (i32, u32)| {
+        (0..7).map(Weekday::from_days_from_sunday).any(|weekday| {
+            let mut days = 1..=days_in_month(year, month);
+            days.any(|day| pattern.day_match(year, month, day, weekday) == Ok(true))
+        })
+    };
+    let months = (1..=12).map(|month| (LEAP_YEAR, month)).chain([(COMMON_YEAR, 2)]);
+    (0..60).any(|minute| pattern.minute_match(minute) == Ok(true))
+        && (0..24).any(|hour| pattern.hour_match(hour) == Ok(true))
+        && months.filter(|(_, month)| pattern.month_match(*month) == Ok(true)).any(has_matching_day)
 }
 
 impl Schedule {
     /// Returns the first occurrence after `time`, or `None` if there is none, as for 30 February.
     #[must_use]
     pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
-        let found = self.0.find_next_occurrence(&to_chrono(time)?, false).ok()?;
+        let found = self.searchable_cron()?.find_next_occurrence(&to_chrono(time)?, false).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
     }
 
     /// Whether the schedule names only dates that do not exist, such as 31 June.
     pub(crate) fn never_fires(&self) -> bool {
-        self.next_after(Timestamp::UNIX_EPOCH).is_none()
+        !self.ever_fires
     }
 
     #[must_use]
     pub fn last_at_or_before(&self, time: Timestamp) -> Option<Timestamp> {
-        let found = self.0.find_previous_occurrence(&to_chrono(time)?, true).ok()?;
+        let found =
+            self.searchable_cron()?.find_previous_occurrence(&to_chrono(time)?, true).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
+    }
+
+    fn searchable_cron(&self) -> Option<&Cron> {
+        self.ever_fires.then_some(&self.cron)
     }
 }
 
@@ -92,5 +128,40 @@ mod tests {
             let message = describe_cron_error(text);
             assert!(message.contains(expected), "{text}: {message}");
         }
+    }
+
+    #[test]
+    fn an_impossible_schedule_is_not_searched() {
+        let now: Timestamp = "2026-12-24T00:00:00Z".parse().unwrap();
+        for text in ["0 2 31 6 *", "* * 30 2 *", "0 2 31W 4 *", "0 2 1 * +1#2"] {
+            let schedule: Schedule = text.parse().unwrap();
+            assert!(schedule.never_fires() && schedule.searchable_cron().is_none(), "{text}");
+            assert_eq!((schedule.next_after(now), schedule.last_at_or_before(now)), (None, None));
+        }
+    }
+
+    #[test]
+    fn a_rare_schedule_fires() {
+        let now: Timestamp = "2026-12-24T00:00:00Z".parse().unwrap();
+        for (text, last, next) in [
+            ("0 0 29 2 *", "2024-02-29", "2028-02-29"),
+            ("0 0 L 2 *", "2026-02-28", "2027-02-28"),
+            ("0 0 1W 5 *", "2026-05-01", "2027-05-03"),
+            ("0 0 * 2 1#5", "2016-02-29", "2044-02-29"),
+            ("0 0 31 6 1", "2026-06-29", "2027-06-07"),
+            // Only in a common year is 22 February the last day with its weekday.
+            ("0 0 22 2 +1#L", "2021-02-22", "2027-02-22"),
+        ] {
+            let schedule: Schedule = text.parse().unwrap();
+            let midnight = |date: &str| format!("{date}T00:00:00Z").parse::<Timestamp>().ok();
+            assert_eq!(schedule.last_at_or_before(now), midnight(last), "{text}");
+            assert_eq!(schedule.next_after(now), midnight(next), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_length_of_a_schedule_is_limited() {
+        let parses = |length: usize| format!("{:length$}", "0 2 * * *").parse::<Schedule>().is_ok();
+        assert!(parses(MAX_SCHEDULE_CHARS) && !parses(MAX_SCHEDULE_CHARS + 1));
     }
 }

@@ -1,27 +1,84 @@
-//! An error in a spec, with the path of its field.
+//! An error in a spec, and what it affects.
+//!
+//! Invariants: a list of errors has a bounded size, however large the spec is. Leaving an error out of the list never
+//! hides what it affects.
 
 use std::borrow::Borrow;
 
+use crate::error::abbreviate;
+
+/// The number of errors that a list shows. One more entry counts the others.
+const MAX_LISTED_ERRORS: usize = 5;
+const MAX_MESSAGE_CHARS: usize = 600;
+
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct SpecError {
-    /// The path of the field, or of an object that contains it, such as `spec.backup`.
-    pub(super) path: String,
     /// The user-facing message, which also names the field.
     pub(crate) message: String,
+    /// The number of errors that this entry stands for.
+    count: usize,
+    affects_backups: bool,
+    affects_pod_template: bool,
 }
 
 impl SpecError {
+    /// `path` is the path of the field, or of an object that contains it, such as `spec.backup`.
+    pub(crate) fn new(path: &str, message: &str) -> Self {
+        Self {
+            message: abbreviate(message, MAX_MESSAGE_CHARS),
+            count: 1,
+            affects_backups: path.starts_with("spec.backup"),
+            affects_pod_template: path.starts_with("spec.podTemplate"),
+        }
+    }
+
+    /// Returns the error for a spec that was not parsed at all, so that its retention settings are unknown.
+    pub(super) fn for_unparsed_spec(message: &str) -> Self {
+        Self { affects_backups: true, ..Self::new("spec", message) }
+    }
+
     pub(super) fn from_messages(
         path: &str,
         messages: impl IntoIterator<Item = String>,
     ) -> Vec<Self> {
-        messages.into_iter().map(|message| Self { path: path.to_owned(), message }).collect()
+        Self::bounded_list(messages.into_iter().map(|message| Self::new(path, &message)))
+    }
+
+    /// Returns the first errors, followed by one entry that counts the others.
+    pub(crate) fn bounded_list(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut list = Vec::new();
+        errors.into_iter().for_each(|error| error.add_to(&mut list));
+        list
+    }
+
+    /// Appends this error to `list`, or merges it into the last entry if the list is full.
+    pub(crate) fn add_to(mut self, list: &mut Vec<Self>) {
+        if list.len() >= MAX_LISTED_ERRORS {
+            for other in list.drain(MAX_LISTED_ERRORS..) {
+                self.count += other.count;
+                self.affects_backups |= other.affects_backups;
+                self.affects_pod_template |= other.affects_pod_template;
+            }
+            let noun = if self.count == 1 { "error" } else { "errors" };
+            self.message = format!("and {} more {noun}", self.count);
+        }
+        list.push(self);
+    }
+
+    /// Returns the number of errors that were added to `list`, including those that it only counts.
+    pub(super) fn total(list: &[Self]) -> usize {
+        list.iter().map(|it| it.count).sum()
     }
 
     /// Whether this error is in a field that may decide where backups are stored or how long they are kept. True if the
     /// field's path starts with the text `spec.backup`, so an unknown field such as `spec.backupPolicy` also counts.
     pub(crate) fn affects_backups(&self) -> bool {
-        self.path.starts_with("spec.backup")
+        self.affects_backups
+    }
+
+    /// Whether this error is in `spec.podTemplate`, from which backup pods inherit settings.
+    pub(crate) fn affects_pod_template(&self) -> bool {
+        self.affects_pod_template
     }
 }
 
@@ -53,5 +110,37 @@ mod tests {
         assert!(affects_backups(json!({"backup": {"store": store, "maxAge": "old"}})));
         assert!(!affects_backups(json!({"size": 11, "backup": {"store": store}})));
         assert!(!affects_backups(json!({"bootstrap": {"restore": {"store": store}}})));
+    }
+
+    #[test]
+    fn only_the_first_errors_are_listed_but_all_take_effect() {
+        for (unknown_fields, summary) in [(5, "and 1 more error"), (9000, "and 8996 more errors")] {
+            let mut spec: Value = (0..unknown_fields).map(|at| (format!("a{at}"), 1)).collect();
+            spec["backupPolicy"] = json!({});
+            let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;
+            assert_eq!((errors.len(), errors[5].message.as_str()), (6, summary));
+            assert!(!errors[4].affects_backups() && errors[5].affects_backups());
+        }
+    }
+
+    #[test]
+    fn counts_add_up_across_fields() {
+        let flags: Value = (0..8).map(|at| (format!("unknown-{at}"), "1")).collect();
+        let spec = json!({"options": {"flags": flags}, "podTemplate": {"spec": {"hostname": "a"}}});
+        let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;
+        assert_eq!((errors.len(), errors[5].message.as_str()), (6, "and 4 more errors"));
+        assert!(errors[5].affects_pod_template());
+    }
+
+    #[test]
+    fn a_long_message_keeps_its_field_and_its_advice() {
+        let spec = json!({"size": "é".repeat(100_000)});
+        let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;
+        let message = &errors[0].message;
+        assert!(message.chars().count() <= super::MAX_MESSAGE_CHARS);
+        assert!(
+            message.starts_with("spec.size is") && message.ends_with("from 0 to 9"),
+            "{message}"
+        );
     }
 }

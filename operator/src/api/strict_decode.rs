@@ -10,14 +10,15 @@ pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
     written: &Value,
 ) -> Option<String> {
     match serde_json::from_value::<T>(written.clone()) {
-        Ok(read) => find_dropped_field(written, &json!(read), "")
-            .map(|field| format!("{field} is not a valid field")),
+        Ok(read) => find_dropped_field(written, &json!(read))
+            .map(|field| format!("{} is not a valid field", field.trim_start_matches('.'))),
         Err(error) => Some(error.to_string()),
     }
 }
 
-/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`.
-fn find_dropped_field(original: &Value, round_tripped: &Value, path: &str) -> Option<String> {
+/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`. Builds
+/// only that path, because one path for every field would take quadratic time under a long key.
+fn find_dropped_field(original: &Value, round_tripped: &Value) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
         Value::Object(fields) => fields.is_empty(),
@@ -27,17 +28,17 @@ fn find_dropped_field(original: &Value, round_tripped: &Value, path: &str) -> Op
     match (original, round_tripped) {
         (Value::Object(original), round_tripped) => {
             original.iter().filter(|(_, value)| !is_empty(value)).find_map(|(name, value)| {
-                let path = format!("{path}.{name}").trim_start_matches('.').to_owned();
-                match round_tripped.get(name) {
-                    Some(round_tripped) => find_dropped_field(value, round_tripped, &path),
-                    None => Some(path),
-                }
+                let rest = match round_tripped.get(name) {
+                    Some(round_tripped) => find_dropped_field(value, round_tripped)?,
+                    None => String::new(),
+                };
+                Some(format!(".{name}{rest}"))
             })
         }
         (Value::Array(original), Value::Array(round_tripped)) => {
             let mut pairs = original.iter().zip(round_tripped).enumerate();
             pairs.find_map(|(at, (original, round_tripped))| {
-                find_dropped_field(original, round_tripped, &format!("{path}[{at}]"))
+                find_dropped_field(original, round_tripped).map(|rest| format!("[{at}]{rest}"))
             })
         }
         _ => None,

@@ -19,6 +19,9 @@ use super::{
     make_crd_installable, schema,
 };
 
+/// The maximum number of EtcdUsers of one cluster.
+pub const MAX_USERS_PER_CLUSTER: usize = 1000;
+
 /// Desired state of the user.
 #[derive(CustomResource, KubeSchema, Serialize, Clone, Debug, PartialEq)]
 #[kube(

@@ -4,7 +4,7 @@
 //!   invalid spec also turns on backup encryption.
 //! - An older CRD made the API server drop fields. The recorded values keep features such as TLS and backups on.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Desired, InvalidSpec, validate_without_hash};
 use crate::{
-    api::{EtcdCluster, EtcdClusterSpec, Maintenance, RetentionPolicy, SpecError},
+    api::{EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError},
     cluster::identity::DEFAULT_DOMAIN,
     observe::is_owned_by,
     resources::LAST_VALID_SPEC_ANNOTATION,
@@ -106,13 +106,19 @@ pub(super) fn check_newer_validation_rules(
         None if cluster.is_bootstrapped() => return Ok(()),
         None => Vec::new(),
     };
-    found.retain(|it| !known.contains(it));
+    let known: BTreeSet<String> = known.into_iter().map(|it| it.message).collect();
+    found.retain(|it| !known.contains(&it.message));
+    let found = SpecError::bounded_list(found);
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
 }
 
-fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<String> {
+/// Returns every error, not a bounded list, so that a new error cannot hide behind known ones.
+fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::never_open_window_warnings);
-    windows.chain(spec.cipher_suite_conflict()).collect()
+    let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
+    let suites = spec.cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
+    let others = spec.reference_errors().into_iter().chain(spec.pod_label_count_error());
+    windows.chain(suites).chain(others).collect()
 }
 
 /// Copies the backup encryption settings of the current spec (`written`) into the last valid cluster (`earlier`).
@@ -156,11 +162,27 @@ pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
 ) -> SpecForBackups<'a> {
-    let is_clear = !cluster.spec.refused.iter().any(SpecError::affects_backups);
-    match resolve_valid_spec(cluster, set) {
-        Ok(followed) => SpecForBackups { cluster: followed.cluster, may_prune: is_clear },
-        Err(_) => SpecForBackups { cluster: Cow::Borrowed(cluster), may_prune: false },
+    let Ok(followed) = resolve_valid_spec(cluster, set) else {
+        let cluster = Cow::Owned(without_rejected_settings(cluster));
+        return SpecForBackups { cluster, may_prune: false };
+    };
+    let newer = followed.why.iter().flat_map(|_| newer_validation_errors(&cluster.spec));
+    let mut errors = cluster.spec.refused.iter().cloned().chain(newer);
+    let may_prune = !errors.any(|it| it.affects_backups());
+    SpecForBackups { cluster: followed.cluster, may_prune }
+}
+
+/// Prepares a cluster that has no valid spec for backups, which must stay possible if its StatefulSet is lost. Backup
+/// pods inherit nothing from a rejected pod template. The errors in `refused` keep them from using a rejected store.
+fn without_rejected_settings(cluster: &EtcdCluster) -> EtcdCluster {
+    let mut copy = cluster.clone();
+    for error in newer_validation_errors(&cluster.spec) {
+        error.add_to(&mut copy.spec.refused);
     }
+    if copy.spec.refused.iter().any(SpecError::affects_pod_template) {
+        copy.spec.pod_template = PodTemplate::default();
+    }
+    copy
 }
 
 fn restore_pruned_fields(
@@ -226,7 +248,7 @@ fn cluster_with_json_spec(cluster: &EtcdCluster, spec: Map<String, Value>) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{resources::stateful_set::stateful_set, validate::validate};
+    use crate::{api::TenantPolicy, resources::stateful_set::stateful_set, validate::validate};
 
     fn cluster(generation: i64, spec: Value) -> EtcdCluster {
         let status = json!({"clusterID": "c", "version": "3.6.17", "retentionPolicy": "Retain"});
@@ -333,5 +355,60 @@ mod tests {
         let off = resolve_valid_spec(&off, Some(&since)).expect("a spec").cluster;
         let tls = off.spec.tls.as_ref().map(|tls| tls.mode);
         assert_eq!(tls, Some(crate::api::TlsMode::Disabled));
+    }
+
+    fn with_claim(generation: i64, claim: &str) -> EtcdCluster {
+        cluster(generation, json!({"backup": {"store": {"volume": {"claimName": claim}}}}))
+    }
+
+    #[test]
+    fn an_invalid_reference_is_rejected_unless_the_cluster_already_runs_with_it() {
+        let wrong = with_claim(2, "../b");
+        let before = annotated_stateful_set(&with_claim(1, "b"), None);
+        let why = resolve_valid_spec(&wrong, Some(&before)).unwrap().why.unwrap();
+        assert!(why.contains("spec.backup.store.volume.claimName"), "{why}");
+        assert!(!spec_for_backups(&wrong, Some(&before)).may_prune);
+
+        let upgraded = annotated_stateful_set(&wrong, None);
+        assert_eq!(resolve_valid_spec(&wrong, Some(&upgraded)).unwrap().why, None);
+        assert!(resolve_valid_spec(&with_claim(3, "../c"), Some(&upgraded)).unwrap().why.is_some());
+    }
+
+    #[test]
+    fn errors_of_newer_rules_are_bounded() {
+        let labels: Value = (0..65).map(|at| (format!("a{at}"), "b")).collect();
+        let secrets = vec![json!({"name": "?"}); 1000];
+        let template = json!({"imagePullSecrets": secrets, "metadata": {"labels": labels}});
+        let mut new = cluster(1, json!({"podTemplate": template}));
+        new.status = None;
+        let message = check_newer_validation_rules(&new, None).unwrap_err().to_string();
+        assert!(message.len() < 2000 && message.ends_with("and 996 more errors"), "{message}");
+    }
+
+    #[test]
+    fn backups_continue_without_pruning_if_the_spec_is_over_the_limit() {
+        let valid = with_claim(1, "b");
+        let before = annotated_stateful_set(&valid, None);
+        let measured = json!({"bytes": 1_000_000, "depth": 3, "mentions_encryption": false});
+        let large = cluster(2, json!({"etcd.etcd.io/over-limit": measured}));
+        let effective = spec_for_backups(&large, Some(&before));
+        assert_eq!(effective.cluster.spec, valid.spec);
+        assert!(!effective.may_prune);
+    }
+
+    #[test]
+    fn backup_pods_never_use_what_restricted_mode_rejects() {
+        let store = json!({"s3": {"bucket": "b", "serviceAccountName": "admin"}});
+        let template = json!({"securityContext": {"runAsUser": 0}});
+        let mut rejected = cluster(2, json!({"podTemplate": template, "backup": {"store": store}}));
+        TenantPolicy { restricted: true, ..TenantPolicy::default() }
+            .enforce_on_cluster(&mut rejected);
+
+        let valid = with_claim(1, "b");
+        let before = annotated_stateful_set(&valid, None);
+        assert_eq!(spec_for_backups(&rejected, Some(&before)).cluster.spec, valid.spec);
+        let without_history = spec_for_backups(&rejected, None).cluster;
+        assert_eq!(without_history.spec.pod_template, PodTemplate::default());
+        assert!(without_history.spec.refused.iter().any(SpecError::affects_backups));
     }
 }

@@ -1,0 +1,43 @@
+//! Finds fields by their path in the free-form parts of a spec, such as `spec.podTemplate.spec`.
+
+use serde_json::{Map, Value};
+
+/// Returns the full path and the value of each non-null field that matches `pattern`. `path` is the path of `object`.
+/// A pattern is a list of field names, in which `[]` stands for every item of an array: `volumes[].secret.secretName`.
+pub(super) fn select_fields<'a>(
+    object: &'a Map<String, Value>,
+    path: &str,
+    pattern: &str,
+) -> Vec<(String, &'a Value)> {
+    let (first, rest) = pattern.split_once('.').unwrap_or((pattern, ""));
+    let name = first.trim_end_matches("[]");
+    let mut found: Vec<(String, &Value)> = match object.get(name) {
+        None => return Vec::new(),
+        Some(value) if name == first => vec![(format!("{path}.{name}"), value)],
+        Some(list) => {
+            let items = list.as_array().into_iter().flatten().enumerate();
+            items.map(|(at, item)| (format!("{path}.{name}[{at}]"), item)).collect()
+        }
+    };
+    if rest.is_empty() {
+        found.retain(|(_, value)| !value.is_null());
+        return found;
+    }
+    let objects = found.into_iter().filter_map(|(path, value)| Some((path, value.as_object()?)));
+    objects.flat_map(|(path, object)| select_fields(object, &path, rest)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pattern_descends_into_objects_and_arrays() {
+        let spec = json!({"a": [{"b": {"c": 1}}, 5, {"b": {"c": null}}, {"b": {"c": 2}}]});
+        let found = select_fields(spec.as_object().unwrap(), "spec", "a[].b.c");
+        let found: Vec<_> = found.iter().map(|(path, value)| format!("{path}={value}")).collect();
+        assert_eq!(found, ["spec.a[0].b.c=1", "spec.a[3].b.c=2"]);
+    }
+}

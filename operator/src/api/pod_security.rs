@@ -1,0 +1,282 @@
+//! Finds the privileged settings in `spec.podTemplate`, which restricted mode rejects.
+//!
+//! These are the settings that the baseline Pod Security Standard of Kubernetes 1.34 forbids, and also privilege
+//! escalation, the root user, `nodeName`, and the volume types that the restricted standard forbids.
+//!
+//! Field names are compared exactly, as the API server does. Validation rejects every other spelling.
+
+use serde_json::{Map, Value, json};
+
+use super::{PodTemplate, field_selector::select_fields};
+
+/// A field pattern (see [`select_fields`]), a test for its allowed values, and what to do about other values.
+type Rule = (&'static str, fn(&Value) -> bool, &'static str);
+
+const REMOVE: &str = "remove it";
+const USE_CONFINED_PROFILE: &str = "write RuntimeDefault or Localhost";
+
+const POD_RULES: [Rule; 4] = [
+    ("hostNetwork", is_false, REMOVE),
+    ("hostPID", is_false, REMOVE),
+    ("hostIPC", is_false, REMOVE),
+    ("nodeName", is_empty, "use nodeSelector or affinity"),
+];
+
+const CONTAINER_RULES: [Rule; 11] = [
+    ("ports[].hostPort", |it| *it == 0, REMOVE),
+    ("livenessProbe.httpGet.host", is_empty, REMOVE),
+    ("livenessProbe.tcpSocket.host", is_empty, REMOVE),
+    ("readinessProbe.httpGet.host", is_empty, REMOVE),
+    ("readinessProbe.tcpSocket.host", is_empty, REMOVE),
+    ("startupProbe.httpGet.host", is_empty, REMOVE),
+    ("startupProbe.tcpSocket.host", is_empty, REMOVE),
+    ("lifecycle.postStart.httpGet.host", is_empty, REMOVE),
+    ("lifecycle.postStart.tcpSocket.host", is_empty, REMOVE),
+    ("lifecycle.preStop.httpGet.host", is_empty, REMOVE),
+    ("lifecycle.preStop.tcpSocket.host", is_empty, REMOVE),
+];
+
+/// The rules for the security context of the pod and of each container.
+const SECURITY_CONTEXT_RULES: [Rule; 13] = [
+    ("privileged", is_false, REMOVE),
+    ("allowPrivilegeEscalation", is_false, "set it to false"),
+    ("runAsUser", |it| it.as_i64().is_some_and(|id| id > 0), "choose a user other than root"),
+    ("runAsNonRoot", |it| *it == true, "set it to true"),
+    ("capabilities.add[]", |it| is_one_of(it, &BASELINE_CAPABILITIES), REMOVE),
+    ("procMount", |it| is_one_of(it, &["", "Default"]), REMOVE),
+    ("seccompProfile.type", is_confined_profile, USE_CONFINED_PROFILE),
+    ("appArmorProfile.type", is_confined_profile, USE_CONFINED_PROFILE),
+    ("seLinuxOptions.type", |it| is_one_of(it, &BASELINE_SELINUX_TYPES), REMOVE),
+    ("seLinuxOptions.user", is_empty, REMOVE),
+    ("seLinuxOptions.role", is_empty, REMOVE),
+    ("sysctls[].name", |it| is_one_of(it, &BASELINE_SYSCTLS), "remove that sysctl"),
+    ("windowsOptions.hostProcess", is_false, REMOVE),
+];
+
+const BASELINE_CAPABILITIES: [&str; 13] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "MKNOD",
+    "NET_BIND_SERVICE",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
+
+const BASELINE_SELINUX_TYPES: [&str; 5] =
+    ["", "container_t", "container_init_t", "container_kvm_t", "container_engine_t"];
+
+const BASELINE_SYSCTLS: [&str; 12] = [
+    "kernel.shm_rmid_forced",
+    "net.ipv4.ip_local_port_range",
+    "net.ipv4.ip_local_reserved_ports",
+    "net.ipv4.ip_unprivileged_port_start",
+    "net.ipv4.ping_group_range",
+    "net.ipv4.tcp_fin_timeout",
+    "net.ipv4.tcp_keepalive_intvl",
+    "net.ipv4.tcp_keepalive_probes",
+    "net.ipv4.tcp_keepalive_time",
+    "net.ipv4.tcp_rmem",
+    "net.ipv4.tcp_syncookies",
+    "net.ipv4.tcp_wmem",
+];
+
+const ALLOWED_VOLUME_TYPES: [&str; 9] = [
+    "configMap",
+    "csi",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "image",
+    "persistentVolumeClaim",
+    "projected",
+    "secret",
+];
+
+/// The key prefixes of the deprecated annotations that select an AppArmor or seccomp profile.
+const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
+    "container.apparmor.security.beta.kubernetes.io/",
+    "container.seccomp.security.alpha.kubernetes.io/",
+    "seccomp.security.alpha.kubernetes.io/pod",
+];
+
+/// Receives a rejected field's path, a description of its value, and what to do about it.
+pub(super) type Reject<'a> = dyn FnMut(&str, &str, &str) + 'a;
+
+impl PodTemplate {
+    /// Calls `reject` for each privileged setting. Also works on an invalid template, whose fields are not hoisted.
+    pub(super) fn find_privileged_settings(&self, reject: &mut Reject<'_>) {
+        let path = "spec.podTemplate.spec";
+        if let Value::Object(context) = json!(self.security_context) {
+            let path = "spec.podTemplate.securityContext";
+            check_rules(&context, path, &SECURITY_CONTEXT_RULES, reject);
+        }
+        check_rules(&self.spec, path, &POD_RULES, reject);
+        check_security_context(&self.spec, path, reject);
+        for (path, container) in self.all_containers() {
+            check_rules(container, &path, &CONTAINER_RULES, reject);
+            check_security_context(container, &path, reject);
+        }
+        check_volume_types(&self.spec, path, reject);
+        if let Some(directive) = find_patch_directive(&self.spec) {
+            reject(path, &format!("has the patch directive {directive}"), REMOVE);
+        }
+        for (key, profile) in &self.metadata.annotations {
+            let is_confined = ["", "runtime/default", "docker/default"].contains(&profile.as_str())
+                || profile.starts_with("localhost/");
+            if !is_confined && PROFILE_ANNOTATION_PREFIXES.iter().any(|it| key.starts_with(it)) {
+                let setting = format!("sets {key} to {profile:?}");
+                let advice = "write runtime/default or localhost/PROFILE";
+                reject("spec.podTemplate.metadata.annotations", &setting, advice);
+            }
+        }
+    }
+}
+
+fn check_rules(object: &Map<String, Value>, path: &str, rules: &[Rule], reject: &mut Reject<'_>) {
+    for &(pattern, is_allowed, advice) in rules {
+        for (path, value) in select_fields(object, path, pattern) {
+            if !is_allowed(value) {
+                reject(&path, &format!("is {value}"), advice);
+            }
+        }
+    }
+}
+
+fn check_security_context(owner: &Map<String, Value>, path: &str, reject: &mut Reject<'_>) {
+    if let Some(Value::Object(context)) = owner.get("securityContext") {
+        check_rules(context, &format!("{path}.securityContext"), &SECURITY_CONTEXT_RULES, reject);
+    }
+}
+
+fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut Reject<'_>) {
+    for (path, volume) in select_fields(pod, path, "volumes[]") {
+        let fields = volume.as_object().into_iter().flatten();
+        let mut types = fields.filter(|(name, value)| *name != "name" && !value.is_null());
+        if let Some((kind, _)) = types.find(|it| !ALLOWED_VOLUME_TYPES.contains(&it.0.as_str())) {
+            let advice = format!("use one of {}", ALLOWED_VOLUME_TYPES.join(", "));
+            reject(&path, &format!("has the type {kind}"), &advice);
+        }
+    }
+}
+
+/// Returns the first strategic merge patch directive. Validation accepts one with an empty value, such as
+/// `$retainKeys: []`, which could remove the operator's own security settings in a patch.
+fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
+    fn find_in_value(value: &Value) -> Option<&String> {
+        match value {
+            Value::Object(fields) => find_patch_directive(fields),
+            Value::Array(items) => items.iter().find_map(find_in_value),
+            _ => None,
+        }
+    }
+    object.keys().find(|it| it.starts_with('$')).or_else(|| object.values().find_map(find_in_value))
+}
+
+fn is_false(value: &Value) -> bool {
+    *value == false
+}
+
+fn is_empty(value: &Value) -> bool {
+    *value == ""
+}
+
+fn is_one_of(value: &Value, allowed: &[&str]) -> bool {
+    value.as_str().is_some_and(|it| allowed.contains(&it))
+}
+
+fn is_confined_profile(value: &Value) -> bool {
+    is_one_of(value, &["RuntimeDefault", "Localhost"])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rejected_paths(template: Value) -> Vec<String> {
+        let template: PodTemplate = serde_json::from_value(template).unwrap();
+        let mut paths = Vec::new();
+        template.find_privileged_settings(&mut |path, _, _| paths.push(path.to_owned()));
+        paths
+    }
+
+    #[test]
+    fn a_privileged_security_context_is_found_in_every_kind_of_container() {
+        for context in [
+            json!({"privileged": true}),
+            json!({"privileged": "true"}),
+            json!({"allowPrivilegeEscalation": true}),
+            json!({"runAsUser": 0}),
+            json!({"runAsNonRoot": false}),
+            json!({"capabilities": {"add": ["CHOWN", "SYS_ADMIN"]}}),
+            json!({"procMount": "Unmasked"}),
+            json!({"seccompProfile": {"type": "Unconfined"}}),
+            json!({"appArmorProfile": {"type": "Unconfined"}}),
+            json!({"seLinuxOptions": {"type": "spc_t"}}),
+            json!({"seLinuxOptions": {"user": "system_u"}}),
+            json!({"seLinuxOptions": {"role": "system_r"}}),
+            json!({"windowsOptions": {"hostProcess": true}}),
+        ] {
+            for list in ["containers", "initContainers", "ephemeralContainers"] {
+                let paths = rejected_paths(json!({"spec": {list: [{"securityContext": context}]}}));
+                let expected = format!("spec.podTemplate.spec.{list}[0].securityContext.");
+                assert!(
+                    paths.len() == 1 && paths[0].starts_with(&expected),
+                    "{context}: {paths:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn privileged_pod_fields_are_found() {
+        let pod = |spec: Value| json!({"spec": spec});
+        let container = |container: Value| pod(json!({"containers": [container]}));
+        let sysctls = json!({"sysctls": [{"name": "kernel.msgmax", "value": "1"}]});
+        let apparmor = json!({"container.apparmor.security.beta.kubernetes.io/etcd": "unconfined"});
+        for (template, field) in [
+            (json!({"securityContext": {"runAsUser": 0}}), "podTemplate.securityContext.runAsUser"),
+            (pod(json!({"securityContext": sysctls})), "spec.securityContext.sysctls[0].name"),
+            (pod(json!({"hostNetwork": true})), "hostNetwork"),
+            (pod(json!({"hostPID": true})), "hostPID"),
+            (pod(json!({"hostIPC": true})), "hostIPC"),
+            (pod(json!({"nodeName": "a"})), "nodeName"),
+            (pod(json!({"volumes": [{"name": "a", "hostPath": {}}]})), "volumes[0]"),
+            (pod(json!({"volumes": [{"name": "a", "emptyDir": {}, "nfs": {}}]})), "volumes[0]"),
+            (container(json!({"ports": [{"hostPort": 80}]})), "ports[0].hostPort"),
+            (
+                container(json!({"lifecycle": {"preStop": {"httpGet": {"host": "a"}}}})),
+                "httpGet.host",
+            ),
+            (container(json!({"startupProbe": {"tcpSocket": {"host": "a"}}})), "tcpSocket.host"),
+            (container(json!({"$retainKeys": []})), "podTemplate.spec"),
+            (json!({"metadata": {"annotations": apparmor}}), "metadata.annotations"),
+        ] {
+            let paths = rejected_paths(template);
+            assert!(paths.len() == 1 && paths[0].ends_with(field), "{field}: {paths:?}");
+        }
+    }
+
+    #[test]
+    fn unprivileged_settings_are_accepted() {
+        let context = json!({
+            "privileged": false, "allowPrivilegeEscalation": false, "runAsUser": 7, "procMount": null,
+            "capabilities": {"add": ["NET_BIND_SERVICE"], "drop": ["ALL"]},
+            "seccompProfile": {"type": "RuntimeDefault"}, "seLinuxOptions": {"level": "s0:c1,c2"},
+        });
+        let sidecar =
+            json!({"name": "proxy", "securityContext": context, "ports": [{"hostPort": 0}]});
+        let volumes = json!([{"name": "a", "secret": {}, "hostPath": null}]);
+        let spec = json!({"hostNetwork": false, "containers": [sidecar], "volumes": volumes});
+        assert_eq!(
+            rejected_paths(json!({"securityContext": {}, "spec": spec})),
+            Vec::<String>::new()
+        );
+    }
+}

@@ -1,0 +1,290 @@
+//! The limits that the operator's administrator sets for everyone who may create its custom resources.
+//!
+//! Invariants: the policy checks the parsed spec, from which objects are rendered, so no alternative spelling avoids it.
+//! It also checks a spec that is already invalid.
+
+use std::net::IpAddr;
+
+use serde_json::Value;
+
+use super::{
+    EtcdBackup, EtcdCluster, IssuerReference, SpecError, field_selector::select_fields,
+    pod_security::Reject, references::Reference,
+};
+
+const CERT_MANAGER_GROUP: &str = "cert-manager.io";
+
+/// Limits what the author of an EtcdCluster or EtcdBackup can make the operator do. The default allows everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TenantPolicy {
+    /// Whether to reject privileged pod fields, `externalIPs`, and unlisted ServiceAccounts, issuers and join targets.
+    pub restricted: bool,
+    /// ServiceAccounts that restricted mode allows besides `default`: `NAME` in any namespace, or `NAMESPACE/NAME`.
+    pub allowed_service_accounts: Vec<String>,
+    /// Issuers that restricted mode allows: `NAME` of any kind, `KIND/NAME`, or `Issuer/*` for every cert-manager
+    /// Issuer in a cluster's own namespace.
+    pub allowed_issuers: Vec<String>,
+    /// Hosts outside its own namespace that a cluster may join: host names, IP addresses or `*.SUFFIX`.
+    pub allowed_join_targets: Vec<String>,
+}
+
+impl TenantPolicy {
+    /// Adds an error to the spec for each setting that the policy forbids.
+    pub(crate) fn enforce_on_cluster(&self, cluster: &mut EtcdCluster) {
+        if !self.restricted {
+            return;
+        }
+        let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
+        let spec = &mut cluster.spec;
+        let mut errors = std::mem::take(&mut spec.refused);
+        let reject: &mut Reject<'_> =
+            &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
+        spec.pod_template.find_privileged_settings(reject);
+        for field in ["serviceAccountName", "serviceAccount"] {
+            let found = select_fields(&spec.pod_template.spec, "spec.podTemplate.spec", field);
+            let names = found.into_iter().filter_map(|(path, name)| Some((path, name.as_str()?)));
+            self.check_service_accounts(names.collect(), namespace, reject);
+        }
+        for (path, store) in spec.stores() {
+            self.check_service_accounts(store.service_account_references(path), namespace, reject);
+        }
+        let addresses = spec.client_service.as_ref().and_then(|it| it.spec.get("externalIPs"));
+        if addresses.and_then(Value::as_array).is_some_and(|it| !it.is_empty()) {
+            let advice = "remove it, and use the type LoadBalancer or NodePort";
+            reject("spec.clientService.spec.externalIPs", "is set", advice);
+        }
+        let issuer = spec.tls.as_ref().and_then(|it| it.issuer_ref.as_ref());
+        if let Some(IssuerReference { kind, name, .. }) = issuer.filter(|it| !self.lists_issuer(it))
+        {
+            let advice = format!(
+                "remove it, or ask the operator's administrator to add {kind}/{name} to \
+                 --allowed-issuers"
+            );
+            reject("spec.tls.issuerRef", &format!("is the {kind} {name}"), &advice);
+        }
+        let encrypts = spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
+        spec.encryption_unclear |= encrypts && !errors.is_empty();
+        spec.refused = errors;
+    }
+
+    /// Adds an error to the spec for each setting that the policy forbids.
+    pub(crate) fn enforce_on_backup(&self, backup: &mut EtcdBackup) {
+        let Some(store) = backup.spec.store.as_ref().filter(|_| self.restricted) else { return };
+        let namespace = backup.metadata.namespace.as_deref().unwrap_or_default();
+        let errors = &mut backup.spec.refused;
+        let reject: &mut Reject<'_> =
+            &mut |path, setting, advice| add_violation(errors, path, setting, advice);
+        self.check_service_accounts(
+            store.service_account_references("spec.store"),
+            namespace,
+            reject,
+        );
+    }
+
+    /// Whether a cluster may join only hosts in its own namespace and those that [`Self::lists_join_target`] accepts.
+    pub(crate) fn limits_join_targets(&self) -> bool {
+        self.restricted || !self.allowed_join_targets.is_empty()
+    }
+
+    pub(crate) fn lists_join_target(&self, host: &str) -> bool {
+        let host = normalize_host(host);
+        let mut entries = self.allowed_join_targets.iter().map(|it| normalize_host(it));
+        entries.any(|entry| match entry.strip_prefix('*') {
+            Some(suffix) => suffix.starts_with('.') && host.ends_with(suffix),
+            None => !entry.is_empty() && entry == host,
+        })
+    }
+
+    fn check_service_accounts(
+        &self,
+        references: Vec<Reference<'_>>,
+        namespace: &str,
+        reject: &mut Reject<'_>,
+    ) {
+        for (path, name) in references {
+            let is_listed = |entry: &String| match entry.split_once('/') {
+                Some(qualified) => qualified == (namespace, name),
+                None => entry == name,
+            };
+            let is_default = name.is_empty() || name == "default";
+            if !is_default && !self.allowed_service_accounts.iter().any(is_listed) {
+                let advice = format!(
+                    "remove it, or ask the operator's administrator to add {namespace}/{name} to \
+                     --allowed-service-accounts"
+                );
+                reject(&path, &format!("is {name:?}"), &advice);
+            }
+        }
+    }
+
+    fn lists_issuer(&self, issuer: &IssuerReference) -> bool {
+        self.allowed_issuers.iter().any(|entry| match entry.split_once('/') {
+            // In another API group, a kind of the same name may be cluster-scoped.
+            Some((kind, "*")) => kind == issuer.kind && issuer.group == CERT_MANAGER_GROUP,
+            Some((kind, name)) => kind == issuer.kind && name == issuer.name,
+            None => *entry == issuer.name,
+        })
+    }
+}
+
+fn add_violation(errors: &mut Vec<SpecError>, path: &str, setting: &str, advice: &str) {
+    let message = format!(
+        "{path} {setting}, which is not allowed because the operator runs in restricted mode: {advice}"
+    );
+    SpecError::new(path, &message).add_to(errors);
+}
+
+/// Returns one spelling for each host: in lower case without a final dot, or the canonical form of an IP address.
+fn normalize_host(host: &str) -> String {
+    let host = host.trim().trim_matches(['[', ']']).trim_end_matches('.');
+    host.parse::<IpAddr>().map_or_else(|_| host.to_ascii_lowercase(), |it| it.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::api::EtcdClusterSpec;
+
+    fn restricted() -> TenantPolicy {
+        TenantPolicy {
+            restricted: true,
+            allowed_service_accounts: vec![
+                "etcd".into(),
+                "shop/backups".into(),
+                "bank/admin".into(),
+            ],
+            allowed_issuers: vec!["corp".into(), "ClusterIssuer/public".into(), "Issuer/*".into()],
+            allowed_join_targets: Vec::new(),
+        }
+    }
+
+    fn object(spec: &Value) -> Value {
+        json!({"metadata": {"name": "demo", "namespace": "shop"}, "spec": spec})
+    }
+
+    fn enforced(policy: &TenantPolicy, spec: &Value) -> EtcdClusterSpec {
+        let mut cluster: EtcdCluster = serde_json::from_value(object(spec)).unwrap();
+        policy.enforce_on_cluster(&mut cluster);
+        cluster.spec
+    }
+
+    fn store(account: &str) -> Value {
+        json!({"s3": {"bucket": "b", "serviceAccountName": account}})
+    }
+
+    #[test]
+    fn only_restricted_mode_rejects_and_names_the_field() {
+        let pod = |spec: Value| json!({"podTemplate": {"spec": spec}});
+        let restore = json!({"restore": {"file": "f", "store": store("admin")}});
+        let service = json!({"spec": {"externalIPs": ["192.0.2.1"]}});
+        let external = json!({"name": "a", "kind": "Issuer", "group": "example.org"});
+        for (spec, field) in [
+            (json!({"PodTemplate": {"Spec": {"hostPID": true}}}), "podTemplate.spec.hostPID"),
+            (
+                pod(json!({"securityContext": {"runAsUser": 0}})),
+                "podTemplate.securityContext.runAsUser",
+            ),
+            (
+                json!({"podTemplate": {"securitycontext": {"RunAsUser": "0"}}}),
+                "podTemplate.securityContext.runAsUser",
+            ),
+            (pod(json!({"serviceAccountName": "admin"})), "podTemplate.spec.serviceAccountName"),
+            (
+                pod(json!({"serviceAccountName": "", "serviceAccount": "admin"})),
+                "podTemplate.spec.serviceAccount",
+            ),
+            (json!({"backup": {"store": store("admin")}}), "backup.store.s3.serviceAccountName"),
+            (json!({"bootstrap": restore}), "bootstrap.restore.store.s3.serviceAccountName"),
+            (json!({"clientService": service}), "clientService.spec.externalIPs"),
+            (
+                json!({"tls": {"issuerRef": {"name": "a", "kind": "ClusterIssuer"}}}),
+                "tls.issuerRef",
+            ),
+            (json!({"tls": {"issuerRef": external}}), "tls.issuerRef"),
+        ] {
+            assert_eq!(enforced(&TenantPolicy::default(), &spec).refused, [], "{spec}");
+            let errors = enforced(&restricted(), &spec).refused.join("; ");
+            assert!(errors.starts_with(&format!("spec.{field} is")), "{spec}: {errors}");
+            assert!(errors.contains("the operator runs in restricted mode: "), "{errors}");
+        }
+    }
+
+    #[test]
+    fn spellings_that_the_policy_does_not_know_are_invalid() {
+        let sidecar = json!({"name": "a", "image": "a", "SecurityContext": {"privileged": true}});
+        for spec in [
+            json!({"podTemplate": {"spec": {"HostPID": true}}}),
+            json!({"podTemplate": {"spec": {"containers": [sidecar]}}}),
+            json!({"podTemplate": {"spec": {"securityContext": {"RunAsUser": 0}}}}),
+            json!({"clientService": {"spec": {"externalIps": ["192.0.2.1"]}}}),
+            json!({"clientService": {"spec": {"externalIPs": "192.0.2.1"}}}),
+        ] {
+            assert!(!enforced(&restricted(), &spec).refused.is_empty(), "{spec}");
+        }
+    }
+
+    #[test]
+    fn listed_service_accounts_and_issuers_are_accepted() {
+        for (account, kind, issuer) in [
+            ("default", "Issuer", "any"),
+            ("etcd", "ClusterIssuer", "corp"),
+            ("backups", "ClusterIssuer", "public"),
+        ] {
+            let spec = json!({
+                "podTemplate": {"spec": {"serviceAccountName": account}},
+                "backup": {"store": store(account)},
+                "tls": {"issuerRef": {"kind": kind, "name": issuer}},
+            });
+            assert_eq!(enforced(&restricted(), &spec).refused, []);
+        }
+        let nothing_listed = TenantPolicy { restricted: true, ..TenantPolicy::default() };
+        assert_eq!(
+            enforced(&nothing_listed, &json!({"tls": {"issuerRef": "own"}})).refused.len(),
+            1
+        );
+    }
+
+    #[test]
+    fn a_rejected_spec_keeps_its_request_for_encryption() {
+        let key = "age1e45hc039urec5smhyzpam4lqa44uz9sdfxtj4ezmwcr7ujmmkytq66kywn";
+        let is_unclear = |account: &str, encryption: Value| {
+            let spec = json!({"backup": {"store": store(account), "encryption": encryption}});
+            enforced(&restricted(), &spec).encryption_unclear
+        };
+        assert!(is_unclear("admin", json!({"recipients": [key]})));
+        assert!(!is_unclear("etcd", json!({"recipients": [key]})));
+        assert!(!is_unclear("admin", Value::Null));
+    }
+
+    #[test]
+    fn the_store_of_a_backup_is_checked() {
+        let errors = |policy: TenantPolicy, account: &str| {
+            let spec = json!({"clusterRef": "demo", "store": store(account)});
+            let mut backup: EtcdBackup = serde_json::from_value(object(&spec)).unwrap();
+            policy.enforce_on_backup(&mut backup);
+            backup.spec.refused.join("; ")
+        };
+        assert!(errors(restricted(), "admin").starts_with("spec.store.s3.serviceAccountName is"));
+        assert_eq!(errors(restricted(), "backups"), "");
+        assert_eq!(errors(TenantPolicy::default(), "admin"), "");
+    }
+
+    #[test]
+    fn join_targets_are_hosts_addresses_or_suffixes() {
+        let entries =
+            ["Etcd.example.org", "*.old.example.org", "192.0.2.1", "2001:db8:0::1", "*", ""];
+        let allowed_join_targets = entries.map(str::to_owned).to_vec();
+        let policy = TenantPolicy { allowed_join_targets, ..TenantPolicy::default() };
+        for host in ["etcd.EXAMPLE.org.", "a.b.old.example.org", "192.0.2.1", "2001:DB8::1"] {
+            assert!(policy.lists_join_target(host), "{host}");
+        }
+        for host in ["a.etcd.example.org", "old.example.org", "bold.example.org", "192.0.2.10", ""]
+        {
+            assert!(!policy.lists_join_target(host), "{host}");
+        }
+        assert!(policy.limits_join_targets() && restricted().limits_join_targets());
+        assert!(!TenantPolicy::default().limits_join_targets());
+    }
+}
