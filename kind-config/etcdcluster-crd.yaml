@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "30"
+    etcd.etcd.io/crd-revision: "31"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -2034,6 +2034,12 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              shardLease:
+                description: |-
+                  Lease (NAMESPACE/NAME) of the operator shard that manages the cluster, or `none` while the cluster moves between
+                  shards. Absent if the operator runs without shards.
+                nullable: true
+                type: string
               tls:
                 description: State of TLS. Present only if the members have certificates.
                 nullable: true

@@ -23,6 +23,18 @@ pub fn error_chain_to_string(error: &(dyn Error + 'static)) -> String {
     text
 }
 
+/// Shortens `text` to `max_chars` characters by replacing its middle with an ellipsis. The end is kept because it
+/// usually says what to do.
+pub(crate) fn abbreviate(text: &str, max_chars: usize) -> String {
+    let length = text.chars().count();
+    if length <= max_chars {
+        return text.to_owned();
+    }
+    let tail = max_chars.saturating_sub(1) / 2;
+    let start = text.chars().take(max_chars.saturating_sub(tail + 1));
+    start.chain(['\u{2026}']).chain(text.chars().skip(length - tail)).collect()
+}
+
 fn inner_kube_or_etcd_error<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let boxed = || error.downcast_ref::<Box<etcd_client::Error>>().map(AsRef::as_ref);
     if let Some(kube::Error::Api(status)) = error.downcast_ref() {
@@ -65,5 +77,11 @@ mod tests {
         let status = kube::core::Status::failure("the server is busy", "ServiceUnavailable");
         let error = kube::Error::Api(Box::new(status));
         assert_eq!(error_chain_to_string(&error), "the server is busy: ServiceUnavailable");
+    }
+
+    #[test]
+    fn a_long_text_loses_its_middle() {
+        assert_eq!(abbreviate("abcdef", 6), "abcdef");
+        assert_eq!(abbreviate("\u{e4}bcdefg", 6), "\u{e4}bc\u{2026}fg");
     }
 }

@@ -1,5 +1,8 @@
 //! The operator's command line: parses flags, sets up logging and signal handling, and builds the real backend.
 
+#[path = "main/tenancy_flags.rs"]
+mod tenancy_flags;
+
 use std::{
     io::{ErrorKind, IsTerminal, Write},
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -23,7 +26,6 @@ use operator::{
     manager::{
         client, crds::CrdMonitor, heap, own_pod::fetch_operator_image, server_clock::ServerClock,
     },
-    resources::FIELD_MANAGER,
 };
 use tokio::{
     net::TcpListener,
@@ -31,6 +33,8 @@ use tokio::{
 };
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
+
+use tenancy_flags::TenancyFlags;
 
 /// Runs etcd clusters on Kubernetes.
 #[derive(Parser)]
@@ -88,9 +92,15 @@ struct RunFlags {
     /// Pull policy for the agent image: Always, IfNotPresent or Never. Defaults to Kubernetes' default.
     #[arg(long, env = "AGENT_PULL_POLICY")]
     agent_pull_policy: Option<String>,
+    /// Namespace of the operator's pods, from which NetworkPolicies admit the operator. Defaults to the namespace of the
+    /// pod's ServiceAccount, otherwise to that of the Lease.
+    #[arg(long, env = "POD_NAMESPACE")]
+    pod_namespace: Option<String>,
     /// Log output format.
     #[arg(long, env = "LOG_FORMAT", value_enum, default_value_t = LogFormat::Text)]
     log_format: LogFormat,
+    #[command(flatten)]
+    tenancy: TenancyFlags,
 }
 
 #[derive(Args)]
@@ -225,7 +235,7 @@ async fn run(flags: RunFlags) -> Result<(), Box<dyn std::error::Error>> {
         tokio::spawn(operator::manager::http::serve(listener, metrics.clone()));
     }
     let install_crd = flags.install_crd;
-    let mut options = options_from_flags(flags, metrics, &config.default_namespace);
+    let mut options = options_from_flags(flags, metrics, &config.default_namespace)?;
     let clock = ServerClock::default();
     let builder = ClientBuilder::try_from(client::disable_retries(config))?;
     let kube = client::build_client(builder, &options.metrics, &clock);
@@ -305,27 +315,39 @@ fn real_backend(kube: kube::Client, clock: ServerClock) -> Backend {
     Backend { kube, etcd: Arc::new(TcpDial), clock: Arc::new(clock) }
 }
 
-fn options_from_flags(flags: RunFlags, metrics: Metrics, own_namespace: &str) -> Options {
+fn options_from_flags(
+    flags: RunFlags,
+    metrics: Metrics,
+    own_namespace: &str,
+) -> Result<Options, &'static str> {
+    if flags.tenancy.is_sharded() && !flags.leader_election {
+        return Err("--shard needs leader election: remove --leader-election=false");
+    }
     let watched = flags.namespace.clone().filter(|names| !names.is_empty() && !names.contains(','));
     let lease_namespace = flags.lease_namespace.or(watched).unwrap_or(own_namespace.to_owned());
     let identity = flags.identity.unwrap_or_else(|| {
         let host = hostname::get().unwrap_or_default();
         format!("{}-{}", host.display(), std::process::id())
     });
-    Options {
+    let mounted = std::fs::read_to_string(NAMESPACE_FILE).unwrap_or_default();
+    let named = flags.pod_namespace.filter(|it| !it.is_empty());
+    let lease_name = flags.tenancy.lease_name();
+    Ok(Options {
+        operator_namespace: named
+            .or_else(|| pod_namespace(&mounted, Some(lease_namespace.clone()))),
         namespace: flags.namespace,
         domain: resolve_cluster_domain(flags.cluster_domain),
         leadership: flags.leader_election.then(|| LeaderElectionConfig {
             namespace: lease_namespace,
-            name: FIELD_MANAGER.to_owned(),
+            name: lease_name,
             identity,
         }),
         metrics,
         agent_image: flags.agent_image.filter(|image| !image.is_empty()),
         agent_pull_policy: flags.agent_pull_policy.filter(|policy| !policy.is_empty()),
         agent_variables: proxy_variables(std::env::vars()),
-        ..Options::default()
-    }
+        ..flags.tenancy.into_options()
+    })
 }
 
 /// Returns the cluster's DNS domain: `named` if set, else the one in `/etc/resolv.conf`, else the default.

@@ -56,7 +56,12 @@ mod tests {
 
     const NEIGHBOUR_URL: &str = "http://noisy-neighbour-a-0.noisy-neighbour-a.noisy-neighbours.svc";
 
-    fn observe_write(to: CallDestination, name: &str, path: &str, body: &'static str) -> Observation {
+    fn observe_write(
+        to: CallDestination,
+        name: &str,
+        path: &str,
+        body: &'static str,
+    ) -> Observation {
         let (name, path) = (name.to_owned(), path.to_owned());
         let call = OutgoingCall { to, name, path, writes: true, watches: false };
         let interceptor = OperatorInterceptor::default();
@@ -83,8 +88,12 @@ mod tests {
     fn only_objects_in_the_neighbours_namespace_may_name_a_neighbour() {
         let check = |namespace: &str| {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps/a");
-            let observed =
-                observe_write(CallDestination::Kubernetes, "PATCH configmaps", &path, NEIGHBOUR_URL);
+            let observed = observe_write(
+                CallDestination::Kubernetes,
+                "PATCH configmaps",
+                &path,
+                NEIGHBOUR_URL,
+            );
             NeighboursAreIsolated::default().judge(&observed)
         };
         assert!(check("default").is_some());

@@ -29,7 +29,9 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{ListParams, Patch, PatchParams},
 };
-use operator::{Backend, EtcdCluster, cluster::identity::CLUSTER_UID_LABEL};
+use operator::{
+    Backend, EtcdCluster, cluster::identity::CLUSTER_UID_LABEL, k8s::lookup::find_by_name,
+};
 use serde_json::json;
 
 const MEMBER_LABEL_SELECTOR: &str = "app.kubernetes.io/name=etcd";
@@ -91,7 +93,7 @@ pub struct Session {
 
 impl Session {
     pub async fn get_cluster(&self, name: &str) -> Result<EtcdCluster, PluginError> {
-        let found = self.namespaced_api::<EtcdCluster>().get_opt(name).await;
+        let found = find_by_name(&self.namespaced_api::<EtcdCluster>(), name).await;
         let found = found.map_err(map_kube_error(format!("read EtcdCluster {name}")))?;
         let Some(cluster) = found else { return Err(self.missing_cluster_error(name).await) };
         Ok(cluster)

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AVAILABLE, BackupStatus, REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy, TlsStatus,
-    schema,
+    AVAILABLE, BackupStatus, EtcdCluster, REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy,
+    TlsStatus, schema,
 };
 
 /// Observed state of the etcd cluster.
@@ -95,6 +95,10 @@ pub struct EtcdClusterStatus {
     /// State of TLS. Present only if the members have certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
+    /// Lease (NAMESPACE/NAME) of the operator shard that manages the cluster, or `none` while the cluster moves between
+    /// shards. Absent if the operator runs without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard_lease: Option<String>,
     /// Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
     /// and CertificatesValid if TLS is used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -113,6 +117,12 @@ pub struct PendingApproval {
     pub value: Option<String>,
     /// The `reason` of the status condition that explains what this annotation approves.
     pub reason: String,
+}
+
+impl EtcdCluster {
+    pub(crate) fn shard_lease(&self) -> Option<&str> {
+        self.status.as_ref()?.shard_lease.as_deref()
+    }
 }
 
 impl EtcdClusterStatus {

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::{
-    EtcdBackup, EtcdCluster, IssuerReference, SpecError, field_selector::select_fields,
+    EtcdBackup, EtcdCluster, IssuerReference, SpecError, Store, field_selector::select_fields,
     pod_security::Reject, references::Reference,
 };
 
@@ -79,6 +79,22 @@ impl TenantPolicy {
             namespace,
             reject,
         );
+    }
+
+    /// Checks the store that a restore is about to read. It may come from an EtcdBackup that was read from the API server,
+    /// or that completed before restricted mode was turned on.
+    pub(crate) fn check_restore_store(&self, store: &Store, namespace: &str) -> Result<(), String> {
+        let mut errors = Vec::new();
+        if self.restricted {
+            let reject: &mut Reject<'_> =
+                &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
+            self.check_service_accounts(
+                store.service_account_references("the backup's store"),
+                namespace,
+                reject,
+            );
+        }
+        if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
     }
 
     /// Whether a cluster may join only hosts in its own namespace and those that [`Self::lists_join_target`] accepts.
@@ -286,5 +302,15 @@ mod tests {
         }
         assert!(policy.limits_join_targets() && restricted().limits_join_targets());
         assert!(!TenantPolicy::default().limits_join_targets());
+    }
+
+    #[test]
+    fn a_restore_cannot_use_an_unlisted_service_account() {
+        let check = |account| {
+            restricted()
+                .check_restore_store(&serde_json::from_value(store(account)).unwrap(), "shop")
+        };
+        assert_eq!(check("backups"), Ok(()));
+        assert!(check("admin").is_err_and(|why| why.contains("--allowed-service-accounts")));
     }
 }

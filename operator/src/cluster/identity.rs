@@ -45,6 +45,10 @@ pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 /// EtcdCluster's UID.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
+/// EtcdCluster annotation that lets EtcdClusters of other namespaces join this cluster (`spec.bootstrap.join`). The value
+/// is a comma-separated list of `NAMESPACE/NAME`.
+pub const ALLOW_JOIN_ANNOTATION: &str = "etcd.etcd.io/allow-join";
+
 /// EtcdCluster annotation with a timestamp. For one day from that time, maintenance does not wait for a window.
 pub const MAINTENANCE_ANNOTATION: &str = "etcd.etcd.io/maintenance-approved-at";
 
@@ -57,6 +61,9 @@ pub const DRILL_ANNOTATION: &str = "etcd.etcd.io/drill";
 pub const CLUSTER_UID_LABEL: &str = "etcd.etcd.io/cluster-uid";
 
 const MAX_CLUSTER_NAME_LENGTH: usize = 45;
+
+/// A cluster's namespace and name.
+pub(crate) type ClusterKey = (String, String);
 
 /// The values from which a cluster's object names, URLs and etcd IDs are derived.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +81,10 @@ pub struct ClusterIdentity {
 }
 
 impl ClusterIdentity {
+    pub(crate) fn key(&self) -> ClusterKey {
+        (self.namespace.clone(), self.name.clone())
+    }
+
     /// Returns `NAMESPACE/NAME/UID`, which distinguishes clusters that reused a name, for example in a backup store.
     #[must_use]
     pub fn namespace_name_and_uid(&self) -> String {

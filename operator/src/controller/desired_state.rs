@@ -2,7 +2,7 @@
 
 use super::ReconcileFailed;
 use crate::{
-    observe::{ClusterObjects, ObjectCaches, fetch_uncached_objects},
+    observe::{ClusterIndexes, ClusterObjects, ObjectCaches, fetch_uncached_objects},
     tls::Certificates,
     validate::{
         CurrentMemberConfig, Desired, DesiredStateInputs, LastValidSpec, cluster_identity,
@@ -17,16 +17,17 @@ use crate::{
 pub(crate) async fn load_desired_state(
     kube: &kube::Client,
     stores: &ObjectCaches,
+    indexes: &ClusterIndexes,
     followed: &LastValidSpec<'_>,
     setup: &CurrentMemberConfig,
     certificates: Option<&Certificates>,
 ) -> Result<(Desired, ClusterObjects), ReconcileFailed> {
     let cluster = &*followed.cluster;
     let identity = cluster_identity(cluster, &setup.domain)?;
-    let objects = stores.cluster_objects(&identity, cluster);
+    let objects = stores.indexed_cluster_objects(&indexes.claims, &identity, cluster);
     let live = fetch_uncached_objects(&objects.live, cluster, &identity, kube).await;
     let live = live.map_err(ReconcileFailed::Objects)?;
-    let users = stores.etcd_users(&identity);
+    let users = indexes.etcd_users(&identity);
     let facts = DesiredStateInputs {
         setup,
         live: &live,

@@ -10,53 +10,40 @@ mod backups;
 mod certificates;
 mod desired_state;
 mod events;
+mod fleet;
 pub mod leader_election;
 mod member_setup;
 mod observation;
+mod queue;
 mod reconcile;
 mod reconcile_failed;
 mod reconcile_state;
 mod requeue;
 mod round;
+mod shard;
 mod status_patch;
 mod status_writer;
 mod stopped_members;
 pub mod users;
 mod watches;
+mod worker;
 
-use std::{
-    collections::BTreeMap,
-    future::Future,
-    pin::Pin,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, future::Future, pin::Pin, time::Duration};
 
 use futures::{
-    FutureExt, StreamExt,
-    future::{Shared, join, join_all},
+    FutureExt,
+    future::{Shared, join_all},
 };
-use kube::{
-    Api, ResourceExt,
-    runtime::{
-        Controller,
-        controller::Action as Requeue,
-        events::{Recorder, Reporter},
-        reflector::Store,
-    },
-};
-use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use kube::Api;
+use tracing::{info, warn};
 
 use crate::{
-    api::EtcdCluster,
+    api::{EtcdCluster, TenantPolicy},
     backend::{Backend, BoxFuture},
     cluster::identity::DEFAULT_DOMAIN,
-    k8s::lease_guard::LeaseGuard,
-    memory::ReconcileMemory,
+    k8s::{lease_guard::LeaseGuard, spec_filter::with_spec_filter, timeout::with_body_timeouts},
+    memory::{BackupSlots, FleetRollout, RolloutLimits},
     metrics::{Metrics, OperatorState},
-    observe::{CachesSynced, ConnectionPool, ObjectCaches},
-    resources::FIELD_MANAGER,
 };
 use leader_election::{LeaderElectionConfig, LeaderElector};
 
@@ -65,9 +52,9 @@ pub(crate) use certificates::read_current_certificates;
 pub(crate) use desired_state::load_desired_state;
 pub(crate) use member_setup::detect_setup_change;
 pub use reconcile_failed::ReconcileFailed;
-use status_patch::CrdCompatibility;
-use watches::ClusterWatches;
+pub use shard::ShardSelectors;
 pub(crate) use watches::MANAGED_BY_SELECTOR;
+use worker::{LeadershipTerm, ReconcileContext};
 
 /// Runtime configuration of the operator.
 #[derive(Clone, Debug)]
@@ -76,7 +63,8 @@ pub struct Options {
     pub namespace: Option<String>,
     pub domain: String,
     /// The maximum interval between reconciles of a healthy cluster. Some quorum losses, such as frozen etcd processes,
-    /// cause no Kubernetes event. With the default interval, these are detected within 15 s.
+    /// cause no Kubernetes event. With the default interval, these are detected within 15 s. The interval grows
+    /// beyond this value if the operator manages hundreds of clusters.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,
@@ -87,6 +75,15 @@ pub struct Options {
     pub agent_pull_policy: Option<String>,
     /// Proxy environment variables that backup and restore pods need to reach the backup store.
     pub agent_variables: BTreeMap<String, String>,
+    /// The namespace of the operator's pods. If it is `None`, NetworkPolicies admit operator pods from any namespace.
+    pub operator_namespace: Option<String>,
+    /// What tenants may put into their specs.
+    pub policy: TenantPolicy,
+    /// Makes this operator one of several shards. Each shard needs its own Lease name in `leadership`.
+    pub shard: Option<ShardSelectors>,
+    pub rollout: RolloutLimits,
+    /// The maximum number of scheduled backups that run at the same time.
+    pub max_concurrent_backups: usize,
 }
 
 impl Default for Options {
@@ -100,6 +97,11 @@ impl Default for Options {
             agent_image: None,
             agent_pull_policy: None,
             agent_variables: BTreeMap::new(),
+            operator_namespace: None,
+            policy: TenantPolicy::default(),
+            shard: None,
+            rollout: RolloutLimits::default(),
+            max_concurrent_backups: 64,
         }
     }
 }
@@ -136,34 +138,6 @@ impl From<kube::Error> for StartupError {
     }
 }
 
-struct ReconcileContext {
-    backend: Backend,
-    options: Options,
-    /// Event recorder. All reconciles share it, so that repeated events are aggregated.
-    events: Recorder,
-    clusters: Store<EtcdCluster>,
-    stores: ObjectCaches,
-    filled: CachesSynced,
-    connections: ConnectionPool,
-    memory: ReconcileMemory,
-    /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
-    lease: LeaseGuard,
-    /// Tracks whether the installed CRD is older than this operator; see [`status_patch`].
-    old_crd: CrdCompatibility,
-}
-
-/// The maximum number of clusters reconciled at the same time. The limit bounds connections and memory at startup, when
-/// all clusters need a reconcile. It must not be too low: a cluster with an unreachable member occupies a slot for 2 s,
-/// and a few dozen such clusters must not block the rest.
-const MAX_CONCURRENT_RECONCILES: u16 = 64;
-
-/// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the
-/// next leader is waiting.
-const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
-
-/// Minimum delay after a failed reconcile, to protect the API server. It applies even if a watch event arrives.
-const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
-
 /// Initial delay between startup checks. It doubles up to `MAX_STARTUP_RETRY_DELAY`.
 const STARTUP_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_STARTUP_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -192,6 +166,7 @@ type ShutdownFuture = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
 
 async fn run_until_shutdown(backend: Backend, options: Options, shutdown: ShutdownFuture) {
     let shutdown = shutdown.shared();
+    let backend = Backend { kube: with_spec_filter(&with_body_timeouts(&backend.kube)), ..backend };
     for place in options.split_by_namespace() {
         tokio::select! {
             () = wait_for_crd(&backend, &place) => {}
@@ -267,113 +242,13 @@ async fn run_controllers<F>(
     let places = options.split_by_namespace().into_iter();
     let places: Vec<_> =
         places.map(|place| (watches::watch_clusters(&backend.kube, &place), place)).collect();
-    let caches = places.iter().map(|(watches, _)| watches.cluster_store.clone());
+    let caches = places.iter().map(|(watches, _)| watches.clusters.clone());
     options.metrics.set_cluster_stores(caches.collect());
-    let work = places.into_iter().map(|(watches, place)| {
-        run_in_namespace(backend, place, watches, lease.clone(), shutdown.clone())
-    });
+    let rollout = FleetRollout::new(options.rollout);
+    let backup_slots = BackupSlots::new(options.max_concurrent_backups);
+    let term = LeadershipTerm { backend, lease, rollout, backup_slots };
+    let work = places
+        .into_iter()
+        .map(|(watches, place)| worker::run_in_namespace(&term, place, watches, shutdown.clone()));
     join_all(work).await;
-}
-
-async fn run_in_namespace<F>(
-    backend: &Backend,
-    options: Options,
-    watches: ClusterWatches,
-    lease: LeaseGuard,
-    shutdown: Shared<F>,
-) where
-    F: Future<Output = ()> + Send + Sync + 'static,
-{
-    let latest = &watches.stores.latest_backups;
-    let backup_watches = watches::watch_backups(&backend.kube, &options, latest);
-    let filled = watches.stores.wait_until_synced();
-    let for_backups = backups::BackupContext {
-        backend: backend.clone(),
-        image: options.agent_image.clone(),
-        pull_policy: options.agent_pull_policy.clone(),
-        variables: options.agent_variables.clone(),
-        domain: options.domain.clone(),
-        clusters: watches.cluster_store.clone(),
-        stores: watches.stores.clone(),
-        filled: filled.clone(),
-        pods: backup_watches.pod_store.clone(),
-        backups: backup_watches.store.clone(),
-        slots: Mutex::default(),
-        priority: Default::default(),
-    };
-    let context = Arc::new(ReconcileContext {
-        filled,
-        events: new_event_recorder(backend, &options),
-        memory: ReconcileMemory::new(watches.cluster_store.clone()),
-        clusters: watches.cluster_store.clone(),
-        backend: backend.clone(),
-        options,
-        stores: watches.stores,
-        connections: ConnectionPool::default(),
-        lease,
-        old_crd: CrdCompatibility::default(),
-    });
-    let config =
-        kube::runtime::controller::Config::default().concurrency(MAX_CONCURRENT_RECONCILES);
-    let mut controller = Controller::for_stream(watches.clusters, watches.cluster_store)
-        .with_config(config)
-        .graceful_shutdown_on(shutdown.clone());
-    for stream in watches.owned {
-        controller =
-            controller.watches_stream(stream, |object| watches::owning_cluster_ref(&object));
-    }
-    info!("watching EtcdClusters");
-    let orphans = users::report_orphaned_users(Arc::clone(&context));
-    let stopped = stopped_members::report_stopped_members(Arc::clone(&context), watches.touched);
-    let clusters = controller.run(reconcile, requeue_after_error, context).for_each(|_| async {});
-    let backups = backups::run(backup_watches, for_backups, shutdown.clone());
-    let reconciles = join(clusters, backups);
-    let deadline = shutdown.then(|()| tokio::time::sleep(SHUTDOWN_GRACE_PERIOD));
-    tokio::select! {
-        _ = reconciles => {}
-        () = orphans => {}
-        () = stopped => {}
-        () = deadline => info!("shutdown deadline reached, cancelling reconciles"),
-    }
-}
-
-fn new_event_recorder(backend: &Backend, options: &Options) -> Recorder {
-    let identity = options.leadership.as_ref().map(|it| it.identity.clone());
-    let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance: identity };
-    Recorder::new(backend.kube.clone(), reporter)
-}
-
-async fn reconcile(
-    cluster: Arc<EtcdCluster>,
-    context: Arc<ReconcileContext>,
-) -> Result<Requeue, ReconcileFailed> {
-    let (metrics, began) = (&context.options.metrics, Instant::now());
-    metrics.record_reconcile_start(&cluster);
-    let result = reconcile::reconcile_cluster(&cluster, &context).await;
-    if result.is_ok() {
-        metrics.record_reconcile_success(&cluster, began.elapsed());
-    } else {
-        tokio::time::sleep(MIN_DELAY_AFTER_ERROR).await;
-    }
-    result
-}
-
-/// Requeues a failed reconcile with a delay that grows with consecutive failures.
-fn requeue_after_error(
-    cluster: Arc<EtcdCluster>,
-    failed: &ReconcileFailed,
-    context: Arc<ReconcileContext>,
-) -> Requeue {
-    let class = failed.metric_label();
-    let longest = context.options.look_every;
-    let delay = context.memory.next_backoff_delay(&cluster, class.clone(), longest);
-    let delay = delay.max(Duration::from_millis(500));
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let error = crate::error::error_chain_to_string(failed);
-    if context.options.metrics.record_reconcile_failure(&cluster, &class) {
-        warn!(namespace, cluster = name, class, error, "reconcile failed, retrying");
-    } else {
-        debug!(namespace, cluster = name, class, error, ?delay, "reconcile failed again");
-    }
-    Requeue::requeue(delay)
 }

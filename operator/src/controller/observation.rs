@@ -17,11 +17,11 @@ use crate::{
     api::RetentionPolicy,
     execute::WriteFailed,
     observe::{
-        ClusterObjects, KubernetesObserver, LiveObjects, Observed, list_live_pods,
-        observe_etcd_members,
+        ClusterObjects, KubernetesObserver, LiveObjects, Observed, RestoreView, list_live_pods,
+        observe_permitted_members,
     },
-    plan::{LEARNER_TIMEOUT, must_defer_maintenance},
-    resources::{backup::archiver_pod::pod_hash, stateful_set::RENDERING_VERSION},
+    plan::LEARNER_TIMEOUT,
+    resources::backup::archiver_pod::pod_hash,
 };
 
 /// Returns `true` if the API server rejected the write, and records the rejection in `observed` for the status. A
@@ -77,9 +77,10 @@ impl ReconcileRound<'_> {
 
     async fn observe_members(&self, observed: Observed) -> Observed {
         let context = self.context;
-        let dial = context.backend.etcd.as_ref();
+        let (backend, policy) = (&context.backend, &context.options.policy);
         let mut observed =
-            observe_etcd_members(&self.desired.identity, observed, dial, self.connections).await;
+            observe_permitted_members(backend, policy, self.desired, observed, self.connections)
+                .await;
         context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
             context.memory.track_and_detect_compaction(self.cluster, &observed.databases);
@@ -148,7 +149,6 @@ impl ReconcileRound<'_> {
         objects: &mut ClusterObjects,
     ) -> Result<bool, ReconcileFailed> {
         let context = self.context;
-        objects.observed.release_waits = self.rollout_wait_reason(&objects.observed);
         let observer = KubernetesObserver {
             backend: &context.backend,
             stores: &context.stores,
@@ -161,6 +161,15 @@ impl ReconcileRound<'_> {
         };
         let can_create_pods =
             observer.add_uncached_state(objects).await.map_err(ReconcileFailed::Objects)?;
+        if let Some(RestoreView { source, .. }) = &mut objects.observed.restore
+            && let Ok(found) = source
+            && let Err(why) = context
+                .options
+                .policy
+                .check_restore_store(&found.store, &self.desired.identity.namespace)
+        {
+            *source = Err(why);
+        }
         let archiver = self.executor().desired_archiver_pod(&objects.observed);
         if let Some(backups) = &mut objects.observed.backups {
             backups.log.made_from = archiver.as_ref().and_then(pod_hash);
@@ -181,23 +190,6 @@ impl ReconcileRound<'_> {
             }
         }
         Ok(())
-    }
-
-    /// After an operator upgrade, clusters take turns restarting their members. Returns why this cluster must wait for
-    /// its turn, or `None` if it may proceed. Restarts caused by a spec change never wait.
-    fn rollout_wait_reason(&self, observed: &Observed) -> Option<String> {
-        let memory = &self.context.memory;
-        let template = Some(&self.desired.template_hash);
-        let outdated = || observed.pods.values().filter(|pod| pod.template.as_ref() != template);
-        let count = outdated().count();
-        let by_release = outdated().all(|pod| pod.rendering < RENDERING_VERSION);
-        let (desired, now) = (self.desired, self.context.backend.clock.now());
-        if count == 0 || desired.paused || must_defer_maintenance(desired, observed, now) {
-            memory.release_rollout_slot(self.cluster);
-            return None;
-        }
-        let edited = !by_release || observed.status.observed_generation != self.desired.generation;
-        memory.request_rollout_slot(self.cluster, count, edited)
     }
 
     /// Whether a member that the status lists as healthy no longer responds.

@@ -5,17 +5,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use kube::{
-    ResourceExt,
-    runtime::{controller::Action as Requeue, reflector::ObjectRef},
-};
+use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use tokio::{sync::OnceCell, time::sleep};
 
 use super::{
     ReconcileContext, ReconcileFailed, certificates,
     desired_state::load_desired_state,
     events,
+    queue::Requeue,
     reconcile_state::{NextRoundTiming, ReconcileRound, ReconcileState},
+    shard::Ownership,
     status_patch::apply_status,
 };
 use crate::{
@@ -40,13 +39,12 @@ pub(super) async fn reconcile_cluster(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
 ) -> Result<Requeue, ReconcileFailed> {
-    context.filled.clone().await?;
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let set = context.stores.stateful_set(&name, &namespace);
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let why = other.describe(&namespace, &name);
         events::report_other_operator(context, cluster, why).await;
-        return Ok(Requeue::requeue(FOREIGN_CLUSTER_POLL_INTERVAL));
+        return Ok(Requeue::After(FOREIGN_CLUSTER_POLL_INTERVAL));
     }
     let done = match resolve_valid_spec(cluster, set.as_deref()) {
         Ok(followed) => run_rounds(&followed, context).await,
@@ -67,10 +65,10 @@ async fn run_rounds(
         match prepare_and_run_round(followed, context, &latest, &mut progress).await? {
             NextRoundTiming::Now => rounds += 1,
             NextRoundTiming::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
-            NextRoundTiming::In(delay) => return Ok(Requeue::requeue(delay)),
+            NextRoundTiming::In(delay) => return Ok(Requeue::After(delay)),
         }
     }
-    Ok(Requeue::requeue(Duration::ZERO))
+    Ok(Requeue::After(Duration::ZERO))
 }
 
 /// Recomputes the desired state and runs one observe-plan-execute round. If the certificates have not been reconciled
@@ -83,9 +81,15 @@ async fn prepare_and_run_round(
 ) -> Result<NextRoundTiming, ReconcileFailed> {
     let (cluster, certificates) = (&*followed.cluster, progress.certificates.clone());
     let (kube, stores) = (&context.backend.kube, &context.stores);
-    let (desired, objects) =
-        load_desired_state(kube, stores, followed, &progress.setup, certificates.as_deref())
-            .await?;
+    let (desired, objects) = load_desired_state(
+        kube,
+        stores,
+        &context.indexes,
+        followed,
+        &progress.setup,
+        certificates.as_deref(),
+    )
+    .await?;
     let Some(certificates) = certificates else {
         let peers = progress.setup.peers;
         let found = certificates::reconcile_certificates(cluster, context, &desired, peers).await?;
@@ -107,11 +111,14 @@ async fn prepare_and_run_round(
     reconcile.run_round(objects).await
 }
 
-/// Whether the cluster still exists and its spec has not changed since the reconcile started.
+/// Whether the cluster still exists, is still in this shard, and has the spec that the reconcile started with.
 fn is_spec_current(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
     let version = DesiredStateVersion::from_cluster;
-    cached.is_some_and(|cached| version(&cached) == version(cluster))
+    cached.is_some_and(|cached| {
+        version(&cached) == version(cluster)
+            && context.shard.ownership(&cached) == Ownership::Manage
+    })
 }
 
 async fn report_invalid_spec(
@@ -130,10 +137,10 @@ async fn report_invalid_spec(
         apply_status(context, cluster, &status).await.map_err(ReconcileFailed::Status)?;
     }
     Ok(match invalid {
-        InvalidSpec::CertificateAwaited(_) => Requeue::requeue(CERTIFICATE_POLL_INTERVAL),
+        InvalidSpec::CertificateAwaited(_) => Requeue::After(CERTIFICATE_POLL_INTERVAL),
         InvalidSpec::Certificates(_) | InvalidSpec::PausedWithoutCertificates(_) => {
-            Requeue::requeue(context.options.look_every)
+            Requeue::After(context.idle_interval())
         }
-        _ => Requeue::await_change(),
+        _ => Requeue::OnChange,
     })
 }

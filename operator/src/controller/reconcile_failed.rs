@@ -1,5 +1,7 @@
 //! The error type of a cluster reconcile, and its metric labels.
 
+use std::time::Duration;
+
 use crate::{
     execute::WriteFailed, k8s::lease_guard::NotLeading, observe::CachesClosed,
     plan::audit::AuditFinding, validate::InvalidSpec,
@@ -39,6 +41,9 @@ pub enum ReconcileFailed {
     ChangedMeanwhile(String),
     #[error("failed to write the status")]
     Status(#[source] kube::Error),
+    /// The reconcile exceeded its deadline and was cancelled.
+    #[error("the reconcile did not finish within {0:?}")]
+    TimedOut(Duration),
 }
 
 impl ReconcileFailed {
@@ -59,6 +64,7 @@ impl ReconcileFailed {
             Self::NotLeading(_) => "NotLeading".to_owned(),
             Self::Unsound(_) => "Unsound".to_owned(),
             Self::ChangedMeanwhile(_) => "Conflict".to_owned(),
+            Self::TimedOut(_) => "TimedOut".to_owned(),
             _ => "Stopping".to_owned(),
         }
     }

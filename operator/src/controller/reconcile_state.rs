@@ -81,6 +81,7 @@ impl<'a> ReconcileRound<'a> {
             desired: self.desired,
             latest: self.latest,
             lease: &context.lease,
+            operator_namespace: context.options.operator_namespace.as_deref(),
             agent_image: context.options.agent_image.as_deref(),
             agent_pull_policy: context.options.agent_pull_policy.as_deref(),
             agent_variables: &context.options.agent_variables,

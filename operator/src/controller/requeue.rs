@@ -25,6 +25,16 @@ const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
+/// The delay to which a cluster backs off while none of its members answers. Each attempt holds a slot for seconds.
+const MAX_UNREACHABLE_DELAY: Duration = Duration::from_secs(60);
+
+/// Whether the operator tried to reach members, or a cluster to be joined, and failed.
+fn is_unreachable(observed: &Observed) -> bool {
+    let join = observed.others.host.iter().map(|it| it.found.is_ok());
+    let members = observed.reports.values().chain(observed.others.answers.values());
+    members.map(Result::is_ok).chain(join).max() == Some(false)
+}
+
 fn election_timeout(desired: &Desired) -> Duration {
     let milliseconds = u64::try_from(desired.options.effective_election_timeout_ms());
     Duration::from_millis(milliseconds.unwrap_or_default())
@@ -63,7 +73,7 @@ impl ReconcileRound<'_> {
         outcome: &ActionOutcome,
         observed: &Observed,
     ) -> NextRoundTiming {
-        let (context, longest) = (self.context, self.context.options.look_every);
+        let (context, longest) = (self.context, self.longest_delay(observed));
         let what = match (outcome, &plan.waiting) {
             (ActionOutcome::Done(_), _) => {
                 context.memory.reset_backoff(self.cluster);
@@ -88,6 +98,18 @@ impl ReconcileRound<'_> {
         let settled =
             too_young.then(|| time_until_min_voter_uptime(observed, context.backend.clock.now()));
         NextRoundTiming::In(settled.unwrap_or_default().max(pause))
+    }
+
+    /// Returns the longest time until the next reconcile, if no watch event comes first.
+    fn longest_delay(&self, observed: &Observed) -> Duration {
+        let (shortest, idle) = (self.context.options.look_every, self.context.idle_interval());
+        if observed.drill.is_some() {
+            // Progress of the drill's cluster causes no event for this one.
+            return shortest;
+        }
+        let longest = if is_unreachable(observed) { idle.max(MAX_UNREACHABLE_DELAY) } else { idle };
+        let backup = (longest > shortest).then(|| self.time_until_scheduled_backup(observed));
+        backup.flatten().map_or(longest, |left| left.clamp(shortest, longest))
     }
 
     /// Whether to delay reporting a quorum loss because a leader election may be in progress. The delay lasts at least

@@ -10,6 +10,7 @@ use tracing::{debug, error, warn};
 
 use super::{
     ReconcileFailed, events,
+    fleet::PlannedRestart,
     observation::Observation,
     reconcile_state::{MIN_STATUS_WRITE_INTERVAL, NextRoundTiming, ReconcileRound},
     status_patch::drop_fields_unknown_to_crd,
@@ -41,21 +42,12 @@ impl ReconcileRound<'_> {
         mut self,
         objects: ClusterObjects,
     ) -> Result<NextRoundTiming, ReconcileFailed> {
-        let (context, desired) = (self.context, self.desired);
-        let observation = match self.observe_cluster(objects).await? {
+        let mut observation = match self.observe_cluster(objects).await? {
             ControlFlow::Continue(observation) => observation,
             ControlFlow::Break(next) => return Ok(next),
         };
+        let (mut plan, restart) = self.plan_within_fleet_limits(&mut observation.observed);
         let observed = &observation.observed;
-        let mut plan = plan(desired, observed, context.backend.clock.now());
-        debug!(
-            cluster = desired.identity.name,
-            rule = plan.rule,
-            action = plan.action.as_ref().map(Action::name),
-            waiting = plan.waiting.as_ref().map(Waiting::name),
-            ?plan,
-            "planned"
-        );
         let (results, may_act) = match self.audit_and_run_tasks(&plan, observed).await {
             Ok(results) => (results, self.reconcile_users(observed).await),
             Err(failed) => (Vec::new(), Err(failed)),
@@ -70,10 +62,13 @@ impl ReconcileRound<'_> {
             plan.waiting = Some(refusal);
         }
         let outcome = done.as_ref().unwrap_or(&ActionOutcome::Nothing);
+        if let Some(restart) = restart {
+            self.record_restart(restart, outcome);
+        }
         let electing = self.may_be_electing_leader(observed, observation.began);
         let state = with_task_results(observation.observed, results);
         let is_reported =
-            self.report_status(&plan, (&state, &observation.live), outcome, electing).await?;
+            self.report_status(&plan, &state, &observation.live, outcome, electing).await?;
         let (may_act, done) = (may_act?, done?);
         if !is_reported {
             return Ok(NextRoundTiming::Now);
@@ -82,6 +77,27 @@ impl ReconcileRound<'_> {
             return Ok(NextRoundTiming::In(AUTH_RETRY_DELAY));
         }
         Ok(self.schedule_next_round(&plan, done, &state, electing))
+    }
+
+    /// Plans the round. Nothing is awaited between checking for a free rollout slot and taking it.
+    fn plan_within_fleet_limits(&self, observed: &mut Observed) -> (Plan, Option<PlannedRestart>) {
+        let (context, desired) = (self.context, self.desired);
+        let needs_slot = self.needs_rollout_slot(observed);
+        if needs_slot {
+            observed.release_waits = context.memory.rollout.wait_reason(&desired.identity.key());
+        }
+        let mut plan = plan(desired, observed, context.backend.clock.now());
+        self.defer_scheduled_backup(&mut plan);
+        debug!(
+            cluster = desired.identity.name,
+            rule = plan.rule,
+            action = plan.action.as_ref().map(Action::name),
+            waiting = plan.waiting.as_ref().map(Waiting::name),
+            ?plan,
+            "planned"
+        );
+        let restart = needs_slot.then(|| self.reserve_rollout_slot(&plan)).flatten();
+        (plan, restart)
     }
 
     /// Runs the safety audit, which is independent of the planner, and then runs the plan's tasks if the audit passes.
@@ -103,7 +119,8 @@ impl ReconcileRound<'_> {
     async fn report_status(
         &mut self,
         plan: &Plan,
-        (observed, live): (&Observed, &LiveObjects),
+        observed: &Observed,
+        live: &LiveObjects,
         outcome: &ActionOutcome,
         electing: bool,
     ) -> Result<bool, ReconcileFailed> {

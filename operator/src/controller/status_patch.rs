@@ -138,7 +138,9 @@ pub(super) async fn apply_status_at_version(
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
     let seen = json!({"resourceVersion": version});
-    match write_status(&clusters, &name, seen, status).await {
+    // Only a move between shards may write `shardLease`.
+    let own_fields = EtcdClusterStatus { shard_lease: None, ..status.clone() };
+    match write_status(&clusters, &name, seen, &own_fields).await {
         Ok(written) => {
             written.iter().for_each(|cluster| context.memory.record_live_cluster(cluster));
             Ok(())

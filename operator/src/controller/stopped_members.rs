@@ -9,7 +9,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use kube::ResourceExt;
 use tokio::{
     sync::mpsc::UnboundedReceiver,
     time::{Instant, sleep, timeout},
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     api::EtcdCluster,
-    cluster::identity::ClusterIdentity,
+    cluster::identity::{ClusterIdentity, ClusterKey},
     k8s::timeout::REQUEST_TIMEOUT,
     observe::{PodView, list_live_pods},
     report,
@@ -41,25 +41,24 @@ const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 /// handled concurrently, so that a blocked request for one cluster does not delay the others.
 pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
-    mut touched: UnboundedReceiver<ObjectRef<EtcdCluster>>,
+    mut touched: UnboundedReceiver<ClusterKey>,
 ) {
     let mut checks = FuturesUnordered::new();
     // For each running check: whether the pods have changed again since it started.
     let mut running = BTreeMap::new();
-    let key = |it: &ObjectRef<EtcdCluster>| (it.namespace.clone(), it.name.clone());
     loop {
         tokio::select! {
             biased;
             Some(cluster) = touched.recv() => {
-                let is_running = running.contains_key(&key(&cluster));
-                running.insert(key(&cluster), is_running);
+                let is_running = running.contains_key(&cluster);
+                running.insert(cluster.clone(), is_running);
                 if !is_running {
                     checks.push(sync_status_with_pods(&context, cluster));
                 }
             }
             Some(cluster) = checks.next() => {
-                if running.remove(&key(&cluster)) == Some(true) {
-                    running.insert(key(&cluster), false);
+                if running.remove(&cluster) == Some(true) {
+                    running.insert(cluster.clone(), false);
                     checks.push(sync_status_with_pods(&context, cluster));
                 }
             }
@@ -69,15 +68,13 @@ pub(super) async fn report_stopped_members(
 }
 
 /// Updates a cluster's status until it reflects the state of its pods.
-async fn sync_status_with_pods(
-    context: &ReconcileContext,
-    cluster: ObjectRef<EtcdCluster>,
-) -> ObjectRef<EtcdCluster> {
+async fn sync_status_with_pods(context: &ReconcileContext, cluster: ClusterKey) -> ClusterKey {
     let (mut pause, mut limit, mut outage) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
     let mut reported = None;
     loop {
         sleep(pause).await;
-        let Some(seen) = context.clusters.get(&cluster) else { return cluster };
+        let Some(_permit) = context.shard.work_permit(cluster.clone()) else { return cluster };
+        let Some(seen) = context.shard.cached_cluster(&cluster) else { return cluster };
         // Members stop whether or not the spec is valid.
         let Ok(identity) = cluster_identity(&seen, &context.options.domain) else { return cluster };
         let status = seen.status.clone().unwrap_or_default();
@@ -117,8 +114,8 @@ fn should_members_run(
     cluster: &EtcdCluster,
     identity: &ClusterIdentity,
 ) -> bool {
-    let set = context.stores.live_objects(identity).stateful_set;
-    let replicas = set.and_then(|set| set.spec?.replicas);
+    let set = context.stores.stateful_set(&identity.name, &identity.namespace);
+    let replicas = set.and_then(|set| set.spec.as_ref()?.replicas);
     cluster.spec.size != 0 && cluster.metadata.deletion_timestamp.is_none() && replicas != Some(0)
 }
 

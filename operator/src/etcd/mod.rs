@@ -222,6 +222,7 @@ impl MemberClient {
     pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
         let mut client = self.client.clone();
         let list = call_with_timeout(LOCAL_CALL_TIMEOUT, client.member_list()).await?;
+        check_member_list_size(list.members())?;
         let members = list.members().iter().map(|member| Member {
             id: member.id(),
             name: member.name().to_owned(),
@@ -377,6 +378,28 @@ async fn call_with_timeout<T>(
         Ok(Err(error)) => Err(EtcdCallError::from_error(error, deadline)),
         Err(_) => Err(EtcdCallError::Undecided(deadline)),
     }
+}
+
+/// Limits on a member list. A tenant can point `spec.bootstrap.join` at any server. The operator dials the URLs in its
+/// list, and copies them into the status.
+const MAX_LISTED_MEMBERS: usize = 32;
+const MAX_URLS_PER_MEMBER: usize = 16;
+const MAX_MEMBER_TEXT_BYTES: usize = 4096;
+
+fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCallError> {
+    let is_too_large = |member: &etcd_client::Member| {
+        let urls = || member.peer_urls().iter().chain(member.client_urls());
+        let bytes = member.name().len() + urls().map(String::len).sum::<usize>();
+        urls().count() > MAX_URLS_PER_MEMBER || bytes > MAX_MEMBER_TEXT_BYTES
+    };
+    if members.len() <= MAX_LISTED_MEMBERS && !members.iter().any(is_too_large) {
+        return Ok(());
+    }
+    let message = format!(
+        "a member list beyond the operator's limits of {MAX_LISTED_MEMBERS} members, each with \
+         {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_TEXT_BYTES} bytes"
+    );
+    Err(EtcdCallError::Refused { code: tonic::Code::OutOfRange, message })
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ use crate::{
     observe::{LiveObjects, Observed, UnownedObject},
     plan::Plan,
     resources,
+    resources::network_policy::network_policy_for_operator,
     resources::{
         FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift,
         member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
@@ -110,7 +111,7 @@ impl Executor<'_> {
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
-        live.policy.is_some().hash(&mut hasher);
+        (live.policy.is_some(), self.desired.has_others).hash(&mut hasher);
         let mut see = |metadata: Option<&ObjectMeta>| {
             let version = metadata.map(|it| (&it.uid, &it.resource_version));
             version.hash(&mut hasher);
@@ -195,7 +196,8 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let Some(known) = &live.policy else { return Ok(true) };
         if let Some(options) = &self.desired.network_policy {
-            let rendered = resources::network_policy::network_policy(self.desired, options);
+            let rendered =
+                network_policy_for_operator(self.desired, options, self.operator_namespace);
             return self.apply_if_drifted(known.as_ref(), &rendered, basis).await;
         }
         let uid = &self.desired.identity.uid;

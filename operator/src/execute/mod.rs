@@ -71,6 +71,8 @@ pub struct Executor<'a> {
     pub latest: &'a OnceCell<bool>,
     /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
     pub(crate) lease: &'a LeaseGuard,
+    /// The namespace of the operator's pods, which NetworkPolicies admit. `None` if unknown.
+    pub(crate) operator_namespace: Option<&'a str>,
     /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
     pub agent_image: Option<&'a str>,
     pub agent_pull_policy: Option<&'a str>,

@@ -61,6 +61,7 @@ async fn may_scale_down(deleted: u32) -> Result<(), DeferReason> {
         desired: &desired,
         latest: &OnceCell::new(),
         lease: &LeaseGuard::disabled(),
+        operator_namespace: None,
         agent_image: None,
         agent_pull_policy: None,
         agent_variables: &BTreeMap::new(),

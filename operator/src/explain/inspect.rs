@@ -16,17 +16,20 @@ use kube::{
 
 use super::{ExplainFailed, Explanation, certificates::add_server_certificates};
 use crate::{
-    api::{EtcdBackup, EtcdCluster, EtcdUser},
+    api::{EtcdBackup, EtcdCluster, EtcdUser, TenantPolicy},
     backend::{Backend, BoxFuture},
     controller::{
         MANAGED_BY_SELECTOR, ReconcileFailed, detect_setup_change, load_desired_state,
         read_current_certificates,
     },
-    k8s::{lookup::find_by_name, object::NamespacedResource},
+    k8s::{
+        indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource,
+        spec_filter::with_spec_filter,
+    },
     observe::{
-        CompressedObject, ConnectionPool, CorruptionVerdict, KubernetesObserver,
-        LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, detect_other_operator,
-        observe_etcd_members,
+        ClusterIndexes, CompressedObject, ConnectionPool, CorruptionVerdict, KubernetesObserver,
+        LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, cluster_of_backup_pod,
+        detect_other_operator, observe_permitted_members,
     },
     plan::{LEARNER_TIMEOUT, plan},
     resources::backup::agent_pod::BACKUP_LABEL,
@@ -61,6 +64,7 @@ async fn observe_and_explain(
     namespace: &str,
     name: &str,
 ) -> Result<Explanation, ExplainFailed> {
+    let backend = &Backend { kube: with_spec_filter(&backend.kube), ..backend.clone() };
     let clusters: Api<EtcdCluster> = Api::namespaced(backend.kube.clone(), namespace);
     let cluster = find_by_name(&clusters, name).await;
     let cluster = cluster.map_err(wrap_read_error(format!("EtcdCluster {namespace}/{name}")))?;
@@ -110,8 +114,15 @@ impl ClusterObserver<'_> {
         setup: &CurrentMemberConfig,
     ) -> Result<(Desired, Observed), ExplainFailed> {
         let (backend, certificates) = (self.backend, self.certificates.as_ref());
-        let loading =
-            load_desired_state(&backend.kube, &self.stores, &self.valid, setup, certificates);
+        let indexes = ClusterIndexes::from_current_objects(&self.stores);
+        let loading = load_desired_state(
+            &backend.kube,
+            &self.stores,
+            &indexes,
+            &self.valid,
+            setup,
+            certificates,
+        );
         let (desired, mut objects) = loading.await?;
         let kubernetes = KubernetesObserver {
             backend,
@@ -132,8 +143,10 @@ impl ClusterObserver<'_> {
         objects.observed.corruption = CorruptionVerdict::Unclear;
         let client = certificates.and_then(|it| it.client.clone());
         let connections = ConnectionPool::default().with_tls(client, desired.allows_plaintext());
-        let (dial, identity) = (backend.etcd.as_ref(), &desired.identity);
-        let observed = observe_etcd_members(identity, objects.observed, dial, &connections).await;
+        // Only the running operator knows its policy.
+        let (policy, observed) = (TenantPolicy::default(), objects.observed);
+        let observed =
+            observe_permitted_members(backend, &policy, &desired, observed, &connections).await;
         Ok((desired, observed))
     }
 }
@@ -182,7 +195,8 @@ async fn load_backups(client: &Client, namespace: &str) -> LatestBackupTracker {
     known.iter().flat_map(|list| &list.items).for_each(|backup| latest.record_backup(backup));
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let pods = pods.list(&ListParams::default().labels(BACKUP_LABEL)).await;
-    latest.set_pod_cache(store_from_objects(pods.map_or_else(|_| Vec::new(), |list| list.items)));
+    let pods = store_from_objects(pods.map_or_else(|_| Vec::new(), |list| list.items));
+    latest.set_pod_cache(IndexedStore::from_current_objects(&pods, cluster_of_backup_pod));
     latest
 }
 

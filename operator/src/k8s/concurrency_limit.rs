@@ -73,7 +73,7 @@ where
     }
 }
 
-fn is_watch(uri: &Uri) -> bool {
+pub(super) fn is_watch(uri: &Uri) -> bool {
     let mut options = uri.query().into_iter().flat_map(|query| query.split('&'));
     options.any(|option| option == "watch=true" || option == "watch=1")
 }

@@ -8,6 +8,8 @@ use std::fmt::Debug;
 use kube::Api;
 use serde::de::DeserializeOwned;
 
+const MAX_NAME_LENGTH: usize = 253;
+
 /// Returns the object called `name`, if there is one. Sends no request if no object can have that name.
 ///
 /// # Errors
@@ -19,8 +21,9 @@ where
     if is_possible_name(name) { api.get_opt(name).await } else { Ok(None) }
 }
 
-fn is_possible_name(name: &str) -> bool {
-    name.starts_with(|it: char| it.is_ascii_alphanumeric())
+pub(crate) fn is_possible_name(name: &str) -> bool {
+    name.len() <= MAX_NAME_LENGTH
+        && name.starts_with(|it: char| it.is_ascii_alphanumeric())
         && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-' || it == '.')
 }
 

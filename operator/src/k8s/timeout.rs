@@ -3,18 +3,23 @@
 //! Invariants: a request ends within [`REQUEST_TIMEOUT`], or [`ADMISSION_TIMEOUT`] if it goes through admission. This
 //! holds even on a dead connection, which TCP gives up only after 15 minutes.
 //!
-//! For a watch, the timeout covers only the response headers, which the API server sends before any event (`HandleHTTP`
-//! in apiserver's `handlers/watch.go`).
+//! These timeouts cover the response headers, which the API server sends before any watch event (`HandleHTTP` in
+//! apiserver's `handlers/watch.go`). `with_body_timeouts` limits the rest of a response.
 
 use std::{
+    pin::Pin,
     task::{Context, Poll},
     time::Duration,
 };
 
 use futures::{FutureExt, future::BoxFuture};
 use http::{Method, Request, Response, Uri};
-use tokio::time::timeout;
+use hyper::body::{Body, Frame};
+use kube::Client;
+use tokio::time::{Sleep, sleep, timeout};
 use tower::{BoxError, Layer, Service};
+
+use super::concurrency_limit::is_watch;
 
 /// Timeout for API reads, status writes and events. Even a busy API server responds within this time.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -82,6 +87,43 @@ where
     }
 }
 
+/// A response body that fails if it has not ended by a deadline.
+struct BodyWithDeadline<B> {
+    body: B,
+    deadline: Option<Pin<Box<Sleep>>>,
+}
+
+/// Wraps `client` so that each response body must end within [`REQUEST_TIMEOUT`]. kube's watcher limits watches itself.
+pub(crate) fn with_body_timeouts(client: &Client) -> Client {
+    let inner = client.clone();
+    let limited = move |request: Request<kube::client::Body>| {
+        let (inner, is_watch) = (inner.clone(), is_watch(request.uri()));
+        async move {
+            inner.send(request).await.map(|it| it.map(|body| with_body_timeout(body, is_watch)))
+        }
+    };
+    Client::new(tower::service_fn(limited), client.default_namespace())
+}
+
+fn with_body_timeout<B>(body: B, is_watch: bool) -> BodyWithDeadline<B> {
+    BodyWithDeadline { body, deadline: (!is_watch).then(|| Box::pin(sleep(REQUEST_TIMEOUT))) }
+}
+
+impl<B: Body<Error: Into<BoxError>> + Unpin> Body for BodyWithDeadline<B> {
+    type Data = B::Data;
+    type Error = BoxError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<B::Data>, BoxError>>> {
+        if self.deadline.as_mut().is_some_and(|it| it.poll_unpin(context).is_ready()) {
+            return Poll::Ready(Some(Err(RequestTimedOut.into())));
+        }
+        Pin::new(&mut self.body).poll_frame(context).map_err(Into::into)
+    }
+}
+
 /// Whether admission webhooks may delay the request: true for all writes except status updates and Kubernetes Events.
 fn is_subject_to_admission(method: &Method, uri: &Uri) -> bool {
     let is_report =
@@ -143,6 +185,18 @@ mod tests {
             let (_, after) = send_unanswered_request(Method::PATCH, uri).await;
             assert_eq!(after, REQUEST_TIMEOUT, "{uri}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_that_never_ends_times_out_unless_it_is_a_watch() {
+        use http_body_util::{BodyExt, StreamBody};
+        let read = async |is_watch| {
+            let endless = futures::stream::pending::<Result<Frame<bytes::Bytes>, Infallible>>();
+            let body = with_body_timeout(StreamBody::new(endless), is_watch);
+            timeout(REQUEST_TIMEOUT * 2, body.collect()).await
+        };
+        assert!(read(false).await.is_ok_and(|it| it.is_err_and(|why| why.is::<RequestTimedOut>())));
+        assert!(read(true).await.is_err());
     }
 
     /// Answers every request with 429, as for an exhausted PodDisruptionBudget.

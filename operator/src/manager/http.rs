@@ -1,16 +1,16 @@
 //! HTTP server for `/metrics`, `/healthz` and `/readyz`.
 //!
 //! Liveness depends only on the process itself, because restarting the operator cannot fix an API server outage.
-//! Readiness requires the operator to be leading or standing by, with its CRDs installed.
+//! Readiness requires the operator to be leading or standing by, with its CRDs installed and its caches synced.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::VecDeque, convert::Infallible, time::Duration};
 
 use http::{Method, Request, Response, StatusCode, header};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    task::JoinHandle,
     time::{sleep, timeout},
 };
 use tracing::{debug, warn};
@@ -24,16 +24,16 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves metrics and health probes until the future is dropped.
 pub async fn serve(listener: TcpListener, metrics: Metrics) {
-    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let mut connections: VecDeque<JoinHandle<()>> = VecDeque::new();
     loop {
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
-                let connection = serve_connection(stream, metrics.clone());
-                tokio::spawn(async move {
-                    connection.await;
-                    drop(permit);
-                });
+                connections.retain(|it| !it.is_finished());
+                // Close the oldest connection, so that idle clients cannot make the kubelet's probes fail.
+                if connections.len() >= MAX_CONNECTIONS {
+                    connections.pop_front().inspect(|oldest| oldest.abort());
+                }
+                connections.push_back(tokio::spawn(serve_connection(stream, metrics.clone())));
             }
             Err(error) => {
                 // Usually out of file descriptors, which takes a while to clear.
@@ -79,7 +79,11 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
     match path {
         "/healthz" => (StatusCode::OK, TEXT_CONTENT_TYPE, "ok\n".to_owned()),
         "/readyz" => {
-            let (state, problem) = (metrics.operator_state(), metrics.crd_problem());
+            let (mut state, problem) = (metrics.operator_state(), metrics.crd_problem());
+            let unsynced = metrics.unsynced_caches().join(", ");
+            if state.is_ready() && !unsynced.is_empty() {
+                state = OperatorState::Unable(format!("waiting for the list of {unsynced}"));
+            }
             let has_crds = problem.as_ref().is_none_or(|it| !it.is_missing);
             let is_ready = state.is_ready() && has_crds;
             let code = if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };

@@ -8,10 +8,9 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::{api::EtcdCluster, tls::Certificates};
 
-/// Interval between checks that the Secrets which applications mount still exist. The operator has to poll, because it
-/// has no permission to watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between reads of the certificate Secrets. A new certificate from the user is noticed within this time.
+/// Interval between reads of Secrets that the operator does not watch. A new certificate from the user is noticed within
+/// this time.
 const STABLE_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 const ROTATION_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Recheck interval while a new cluster is waiting for a certificate to be signed, which is usually quick.
@@ -51,6 +50,13 @@ impl ReconcileMemory {
             let cached = cached.filter(|it| now.duration_since(it.seen) >= SECRET_CHECK_INTERVAL);
             cached.map(|it| it.seen = now).is_some()
         })
+    }
+
+    /// Keeps the certificates that were just cached for `time`, because a watch reports every change of their Secrets.
+    pub(crate) fn extend_certificate_cache(&self, cluster: &EtcdCluster, time: Duration) {
+        self.with_cluster_memory(cluster, |state| {
+            state.certificates.iter_mut().for_each(|it| it.until = Instant::now() + time);
+        });
     }
 
     /// Caches the result of reconciling the certificates. `validity` is their remaining lifetime. The entry expires

@@ -1,30 +1,150 @@
 //! Limits how many clusters restart their members at once after an upgrade of the operator.
 //!
-//! Invariants: while one cluster's rollout is stuck, no other cluster starts one, because the new release's pod
-//! template may be broken. As an exception, a rollout caused by a user's edit never waits.
+//! Invariants: a cluster takes a slot only when the operator restarts one of its healthy members, so a cluster that is
+//! already broken, fenced or blocked holds up no other. The rollout halts only if such a member does not come back,
+//! because the new release's pod template may then be broken. Only the operator's log names the clusters involved.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use tokio::time::Instant;
+use tracing::warn;
 
-use super::{ClusterKey, ReconcileMemory, cluster_key};
-use crate::api::EtcdCluster;
+use super::{ReconcileMemory, cluster_key};
+use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
-const MAX_CONCURRENT_ROLLOUTS: usize = 4;
-/// A rollout without progress for this long counts as stuck. A member normally restarts within seconds.
-const STUCK_ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
+/// A restarted member that is not healthy after this long has failed. A member normally restarts within seconds.
+const FAILED_RESTART_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a cluster keeps its slot between two restarts, for example while a member catches up.
+const IDLE_SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) struct RolloutSlot {
-    /// Whether a user's edit caused the rollout, in which case it does not count towards the limit.
-    edited: bool,
-    outdated: usize,
-    /// When the number of outdated members last changed.
+/// Limits on the restarts that follow an upgrade of the operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RolloutLimits {
+    /// The number of clusters that may restart members at the same time.
+    pub width: usize,
+    /// The number of clusters with a failed restart at which no further cluster starts.
+    pub max_failures: usize,
+}
+
+impl Default for RolloutLimits {
+    fn default() -> Self {
+        Self { width: 4, max_failures: 1 }
+    }
+}
+
+/// A member that the rollout restarted, and that has not been seen healthy since.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RestartedMember {
+    pub(crate) ordinal: u32,
+    pub(crate) old_pod_uid: String,
+}
+
+struct RolloutSlot {
+    restarted: Option<RestartedMember>,
+    /// When the slot was taken, or when `restarted` last changed.
     since: Instant,
+    is_logged: bool,
+}
+
+impl RolloutSlot {
+    fn new(restarted: Option<RestartedMember>) -> Self {
+        Self { restarted, since: Instant::now(), is_logged: false }
+    }
+
+    fn has_failed(&self) -> bool {
+        self.restarted.is_some() && self.since.elapsed() >= FAILED_RESTART_TIMEOUT
+    }
+}
+
+/// The rollout slots of all clusters of one operator. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct FleetRollout {
+    limits: RolloutLimits,
+    slots: Arc<Mutex<BTreeMap<ClusterKey, RolloutSlot>>>,
+}
+
+impl FleetRollout {
+    pub(crate) fn new(limits: RolloutLimits) -> Self {
+        Self { limits, slots: Arc::default() }
+    }
+
+    /// Returns why the cluster may not restart a member now, or `None` if it has a slot or could take one.
+    pub(crate) fn wait_reason(&self, cluster: &ClusterKey) -> Option<String> {
+        let mut slots = self.lock();
+        slots.retain(|_, it| it.restarted.is_some() || it.since.elapsed() < IDLE_SLOT_TIMEOUT);
+        let mut failures = 0;
+        for ((namespace, cluster), slot) in slots.iter_mut().filter(|(_, it)| it.has_failed()) {
+            failures += 1;
+            if !std::mem::replace(&mut slot.is_logged, true) {
+                warn!(
+                    namespace,
+                    cluster,
+                    "a member has not recovered from its restart for the new operator release"
+                );
+            }
+        }
+        let why = if slots.contains_key(cluster) {
+            return None;
+        } else if failures >= self.limits.max_failures {
+            "a cluster that was updated earlier is not healthy yet; the operator's log names it"
+        } else if slots.len() - failures >= self.limits.width {
+            "other clusters are being updated first"
+        } else {
+            return None;
+        };
+        Some(why.to_owned())
+    }
+
+    /// Takes a slot for a restart that is about to be requested. Returns `false` if the cluster already had one.
+    pub(crate) fn reserve(&self, cluster: &ClusterKey) -> bool {
+        let mut slots = self.lock();
+        !slots.contains_key(cluster)
+            && slots.insert(cluster.clone(), RolloutSlot::new(None)).is_none()
+    }
+
+    /// Records which member the cluster is waiting for. `None` means that the last restarted member has recovered.
+    pub(crate) fn set_restarted_member(
+        &self,
+        cluster: &ClusterKey,
+        member: Option<RestartedMember>,
+    ) {
+        self.lock().insert(cluster.clone(), RolloutSlot::new(member));
+    }
+
+    pub(crate) fn restarted_member(&self, cluster: &ClusterKey) -> Option<RestartedMember> {
+        self.lock().get(cluster)?.restarted.clone()
+    }
+
+    pub(crate) fn release(&self, cluster: &ClusterKey) {
+        self.lock().remove(cluster);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, RolloutSlot>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl ReconcileMemory {
-    /// Asks whether the cluster may restart its `outdated` pods now. Only a few clusters may restart at once. Returns
-    /// the reason to wait, or `None` to proceed. A rollout caused by a user's edit (`edited`) never waits.
+    /// Whether the user has edited the cluster since its pods became outdated. Its restarts then need no slot.
+    /// `is_edited` says whether the current reconcile sees an edit.
+    pub(crate) fn track_rollout_edit(
+        &self,
+        cluster: &EtcdCluster,
+        is_outdated: bool,
+        is_edited: bool,
+    ) -> bool {
+        self.with_cluster_memory(cluster, |state| {
+            state.is_rollout_edited = is_outdated && (state.is_rollout_edited || is_edited);
+            state.is_rollout_edited
+        })
+    }
+
+    /// Takes a rollout slot for the cluster's `outdated` pods. Returns the reason to wait, or `None` to proceed. A
+    /// rollout caused by a user's edit (`edited`) never waits.
     #[must_use]
     pub fn request_rollout_slot(
         &self,
@@ -32,77 +152,63 @@ impl ReconcileMemory {
         outdated: usize,
         edited: bool,
     ) -> Option<String> {
-        let mut clusters = self.lock();
-        let own = clusters.entry(cluster_key(cluster)).or_default();
-        if let Some(slot) = &mut own.slot {
-            slot.edited |= edited;
-            if slot.outdated != outdated {
-                (slot.outdated, slot.since) = (outdated, Instant::now());
-            }
+        let key = cluster_key(cluster);
+        if self.track_rollout_edit(cluster, outdated > 0, edited) {
+            self.rollout.release(&key);
             return None;
         }
-        self.prune_deleted_clusters(&mut clusters);
-        let slots = clusters.iter().filter_map(|(key, state)| Some((key, state.slot.as_ref()?)));
-        let slots: Vec<_> = slots.filter(|(_, slot)| !slot.edited).collect();
-        let name = |(namespace, name): &ClusterKey| format!("{namespace}/{name}");
-        let stuck = slots.iter().find(|(_, slot)| slot.since.elapsed() >= STUCK_ROLLOUT_TIMEOUT);
-        if let Some((key, _)) = stuck.filter(|_| !edited) {
-            return Some(format!(
-                "cluster {} was updated earlier and is not healthy yet",
-                name(key)
-            ));
+        let reason = self.rollout.wait_reason(&key);
+        if reason.is_none() {
+            self.rollout.set_restarted_member(&key, None);
         }
-        if slots.len() >= MAX_CONCURRENT_ROLLOUTS && !edited {
-            let names: Vec<String> = slots.iter().map(|(key, _)| name(key)).collect();
-            return Some(format!("clusters {} are being updated first", names.join(", ")));
-        }
-        let slot = RolloutSlot { edited, outdated, since: Instant::now() };
-        clusters.entry(cluster_key(cluster)).or_default().slot = Some(slot);
-        None
+        reason
     }
 
-    /// Releases the cluster's rollout slot once none of its members is outdated.
+    /// Releases the cluster's rollout slot.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
-        self.with_cluster_memory(cluster, |state| state.slot = None);
+        self.track_rollout_edit(cluster, false, false);
+        self.rollout.release(&cluster_key(cluster));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::{reflector, watcher::Event};
+    use tokio::time::advance;
 
     use super::*;
 
-    fn named_cluster(name: &str) -> EtcdCluster {
-        crate::memory::tests::test_cluster(name, "1")
+    fn key(name: &str) -> ClusterKey {
+        ("n".to_owned(), name.to_owned())
+    }
+
+    fn restart(rollout: &FleetRollout, name: &str) {
+        assert_eq!(rollout.wait_reason(&key(name)), None);
+        let member = RestartedMember { ordinal: 0, old_pod_uid: "old".to_owned() };
+        rollout.set_restarted_member(&key(name), Some(member));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rollouts_are_limited_and_halt_behind_a_stuck_cluster() {
-        let (store, mut writer) = reflector::store();
-        for name in ["a", "b", "c", "d", "e", "f"] {
-            writer.apply_watcher_event(&Event::Apply(named_cluster(name)));
+    async fn a_cluster_that_stops_restarting_gives_up_its_slot() {
+        let rollout = FleetRollout::new(RolloutLimits { width: 2, max_failures: 1 });
+        restart(&rollout, "a");
+        restart(&rollout, "b");
+        rollout.set_restarted_member(&key("a"), None);
+        assert!(rollout.wait_reason(&key("c")).is_some());
+        assert_eq!(rollout.wait_reason(&key("a")), None);
+        advance(IDLE_SLOT_TIMEOUT).await;
+        assert_eq!(rollout.wait_reason(&key("c")), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_rollout_halts_at_the_configured_number_of_failed_restarts() {
+        let rollout = FleetRollout::new(RolloutLimits { width: 1, max_failures: 2 });
+        for name in ["tenant-a", "tenant-b"] {
+            restart(&rollout, name);
+            advance(FAILED_RESTART_TIMEOUT).await;
         }
-        let memory = ReconcileMemory::new(store);
-        let request = |name: &str, outdated| {
-            memory.request_rollout_slot(&named_cluster(name), outdated, false)
-        };
-        for name in ["a", "b", "c", "d"] {
-            assert_eq!(request(name, 3), None);
-        }
-        let first = "clusters n/a, n/b, n/c, n/d are being updated first";
-        assert_eq!(request("e", 3).as_deref(), Some(first));
-        let edited = memory.request_rollout_slot(&named_cluster("f"), 3, true);
-        assert_eq!(edited, None, "a user's edit does not wait");
-        memory.release_rollout_slot(&named_cluster("a"));
-        writer.apply_watcher_event(&Event::Delete(named_cluster("b")));
-        assert_eq!(request("e", 3), None);
-        tokio::time::advance(STUCK_ROLLOUT_TIMEOUT / 2).await;
-        assert_eq!((request("c", 2), request("d", 2)), (None, None));
-        tokio::time::advance(STUCK_ROLLOUT_TIMEOUT / 2).await;
-        let stuck = "cluster n/e was updated earlier and is not healthy yet";
-        assert_eq!(request("a", 3).as_deref(), Some(stuck));
-        memory.release_rollout_slot(&named_cluster("e"));
-        assert_eq!(request("a", 3), None);
+        let why = rollout.wait_reason(&key("c")).expect("the rollout has halted");
+        assert!(why.contains("not healthy") && !why.contains("tenant"), "{why}");
+        rollout.release(&key("tenant-a"));
+        assert_eq!(rollout.wait_reason(&key("c")), None);
     }
 }

@@ -9,12 +9,14 @@
 //! | [`backoff`] | how long the cluster has been waiting for the same thing |
 //! | [`compaction`] | when a database's in-use size last decreased |
 //! | [`corruption`] | which members' data differs, after a CORRUPT alarm |
-//! | [`certificates`] | the cluster's certificates, reread every few minutes |
+//! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
+//! | [`backup_slots`] | which clusters are running a scheduled backup |
 
 mod applied;
 mod backoff;
+mod backup_slots;
 mod certificates;
 mod compaction;
 mod corruption;
@@ -23,7 +25,10 @@ mod rejected_write;
 mod status;
 mod users;
 
+pub(crate) use backup_slots::BackupSlots;
 pub use corruption::CorruptionVerdict;
+pub use fleet_rollout::RolloutLimits;
+pub(crate) use fleet_rollout::{FleetRollout, RestartedMember};
 pub use users::UserSyncOutcome;
 
 use std::{
@@ -36,17 +41,15 @@ use kube::{
     runtime::reflector::{ObjectRef, Store},
 };
 
-use crate::api::EtcdCluster;
 pub use crate::compat::memory::*;
-
-/// A cluster's namespace and name.
-type ClusterKey = (String, String);
+use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// In-memory state of all clusters, kept between reconciles to avoid repeated requests.
 pub struct ReconcileMemory {
     alive: Store<EtcdCluster>,
     /// The state of each cluster, boxed to save memory, because about half of a `BTreeMap`'s slots are empty.
     clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
+    pub(crate) rollout: FleetRollout,
 }
 
 #[derive(Default)]
@@ -54,7 +57,7 @@ struct ClusterMemory {
     status: status::StatusMemory,
     applied: applied::RecentWrites,
     wait: Option<backoff::BackoffState>,
-    slot: Option<fleet_rollout::RolloutSlot>,
+    is_rollout_edited: bool,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUsersCheck>,
     compaction: compaction::CompactionTracker,
@@ -66,7 +69,17 @@ impl ReconcileMemory {
     /// Creates an empty memory. A cluster's state is kept for as long as the cluster is in the `alive` cache.
     #[must_use]
     pub fn new(alive: Store<EtcdCluster>) -> Self {
-        Self { alive, clusters: Mutex::default() }
+        Self::with_rollout(alive, FleetRollout::default())
+    }
+
+    pub(crate) fn with_rollout(alive: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
+        Self { alive, clusters: Mutex::default(), rollout }
+    }
+
+    /// Drops the state of a cluster that was deleted or has moved to another shard.
+    pub(crate) fn forget_cluster(&self, cluster: &ClusterKey) {
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
+        self.rollout.release(cluster);
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Box<ClusterMemory>>> {
@@ -97,7 +110,7 @@ impl ReconcileMemory {
     }
 }
 
-fn cluster_key(cluster: &EtcdCluster) -> ClusterKey {
+pub(crate) fn cluster_key(cluster: &EtcdCluster) -> ClusterKey {
     (cluster.namespace().unwrap_or_default(), cluster.name_any())
 }
 

@@ -8,10 +8,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use kube::{
-    ResourceExt,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::runtime::reflector::{ObjectRef, Store};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
@@ -21,13 +18,12 @@ use tokio::time::Instant;
 
 use crate::{
     api::{BACKED_UP, CERTIFICATES_VALID, EtcdCluster, EtcdClusterStatus},
+    cluster::identity::ClusterKey,
+    memory::cluster_key,
     observe::Observed,
     plan::{Gate, Plan, quorum_size},
     validate::Desired,
 };
-
-/// A cluster's namespace and name.
-type ClusterKey = (String, String);
 
 #[derive(Default)]
 pub(super) struct ClusterCollector(Mutex<CollectorState>);
@@ -88,6 +84,10 @@ impl ClusterCollector {
 
     pub(super) fn register_cluster(&self, cluster: &EtcdCluster) {
         self.lock().series_entry(cluster_key(cluster));
+    }
+
+    pub(super) fn remove_cluster(&self, cluster: &ClusterKey) {
+        self.lock().clusters.remove(cluster);
     }
 
     pub(super) fn record_observation(
@@ -214,10 +214,6 @@ fn learner_lag(desired: &Desired, observed: &Observed) -> BTreeMap<String, u64> 
         Some((desired.identity.member_name(*ordinal), lag))
     });
     lags.collect()
-}
-
-fn cluster_key(cluster: &EtcdCluster) -> ClusterKey {
-    (cluster.namespace().unwrap_or_default(), cluster.name_any())
 }
 
 type Label = (&'static str, String);

@@ -4,6 +4,7 @@
 //! election. An unknown value is omitted, so that it cannot be mistaken for a healthy value.
 
 mod clusters;
+mod controllers;
 mod requests;
 
 use std::{
@@ -25,6 +26,7 @@ use prometheus_client::{
 
 use crate::{
     api::{EtcdCluster, EtcdClusterStatus},
+    cluster::identity::ClusterKey,
     observe::Observed,
     plan::Plan,
     validate::Desired,
@@ -32,6 +34,8 @@ use crate::{
 
 pub use crate::compat::metrics::*;
 use clusters::ClusterCollector;
+use controllers::ControllerCollector;
+pub(crate) use controllers::{CacheSyncState, QueueGauges};
 pub use requests::CountRequestsLayer;
 
 /// Content type of the output of [`Metrics::encode_text`].
@@ -95,6 +99,7 @@ pub struct Metrics(Arc<MetricsInner>);
 #[derive(Debug)]
 struct MetricsInner {
     clusters: Arc<ClusterCollector>,
+    controllers: Arc<ControllerCollector>,
     actions: Family<ActionLabels, Histogram>,
     reconciles: Histogram,
     errors: Family<ErrorLabels, Counter>,
@@ -120,6 +125,8 @@ impl Default for Metrics {
         let leading = Gauge::default();
         let mut registry = Registry::with_prefix("etcd_operator");
         registry.register_collector(Box::new(Arc::clone(&clusters)));
+        let controllers = Arc::<ControllerCollector>::default();
+        registry.register_collector(Box::new(Arc::clone(&controllers)));
         let help = "Duration of actions on clusters";
         registry.register("action_duration_seconds", help, actions.clone());
         registry.register("pass_duration_seconds", "Duration of reconciles", reconciles.clone());
@@ -132,6 +139,7 @@ impl Default for Metrics {
         registry.register("crd_up_to_date", help, crds.clone());
         Self(Arc::new(MetricsInner {
             clusters,
+            controllers,
             actions,
             reconciles,
             errors,
@@ -183,6 +191,26 @@ impl Metrics {
     /// Restricts per-cluster series to the clusters in these caches.
     pub(crate) fn set_cluster_stores(&self, clusters: Vec<Store<EtcdCluster>>) {
         self.0.clusters.set_cluster_caches(clusters);
+    }
+
+    pub(crate) fn add_queue(&self) -> Arc<QueueGauges> {
+        self.0.controllers.add_queue()
+    }
+
+    /// Adds a cache of `resource`, which makes the operator unready until it has synced.
+    pub(crate) fn add_cache(&self, resource: String) -> Arc<CacheSyncState> {
+        self.0.controllers.add_cache(resource)
+    }
+
+    /// Returns the resources, such as `pods`, whose caches have not synced. The operator is not ready while there are any.
+    #[must_use]
+    pub fn unsynced_caches(&self) -> Vec<String> {
+        self.0.controllers.unsynced_caches().into_iter().collect()
+    }
+
+    /// Removes the series of a cluster that was deleted or has moved to another shard.
+    pub(crate) fn forget_cluster(&self, cluster: &ClusterKey) {
+        self.0.clusters.remove_cluster(cluster);
     }
 
     pub(crate) fn record_reconcile_start(&self, cluster: &EtcdCluster) {

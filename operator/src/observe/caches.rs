@@ -23,6 +23,7 @@ use tokio::sync::Notify;
 use super::{
     AgentPod, AgentState, CompressedObject, LatestBackupTracker, LiveObjects, LogArchiverPodView,
     Observed, PodView, agent_pod_view,
+    indexes::{ClaimIndex, ClusterIndexes},
     retained_claims::{belongs_to_other_cluster, claim_prefix_for_uid},
     seeds::seed_views,
     unowned, views,
@@ -102,12 +103,26 @@ impl ObjectCaches {
         identity: &ClusterIdentity,
         cluster: &EtcdCluster,
     ) -> ClusterObjects {
+        self.indexed_cluster_objects(
+            &ClusterIndexes::from_current_objects(self).claims,
+            identity,
+            cluster,
+        )
+    }
+
+    /// Like [`Self::cluster_objects`], but uses an existing index of the PVCs.
+    pub(crate) fn indexed_cluster_objects(
+        &self,
+        claims: &ClaimIndex,
+        identity: &ClusterIdentity,
+        cluster: &EtcdCluster,
+    ) -> ClusterObjects {
         let is_new = !cluster.is_bootstrapped();
         let given = cluster.annotations().get(USE_VOLUMES_ANNOTATION).filter(|_| is_new);
-        let live = self.live_objects_with_adoptable_pvcs(identity, given);
+        let live = self.live_objects(claims, identity, given);
         let start_empty = cluster.annotations().get(START_EMPTY_ANNOTATION);
         let earlier = unowned::find_deleted_predecessors;
-        let earlier = if is_new { earlier(&self.claims, identity) } else { Vec::new() };
+        let earlier = if is_new { earlier(claims, identity) } else { Vec::new() };
         let mut earlier = earlier.into_iter();
         let seen = |claims: &BTreeMap<u32, PersistentVolumeClaim>| {
             let seen = claims.iter().map(|(o, claim)| (*o, views::claim_view(claim, identity)));
@@ -172,21 +187,17 @@ impl ObjectCaches {
         self.latest_backups.is_backup_running(identity)
     }
 
-    /// Returns the cached objects whose names this cluster uses, even if they belong to another owner.
-    pub(crate) fn live_objects(&self, identity: &ClusterIdentity) -> LiveObjects {
-        self.live_objects_with_adoptable_pvcs(identity, None)
-    }
-
     /// Returns the cluster's cached objects. If the user has approved adopting the PVCs of a deleted cluster,
     /// `adopt_uid` is that cluster's UID, and the result includes those PVCs.
-    fn live_objects_with_adoptable_pvcs(
+    fn live_objects(
         &self,
+        claims: &ClaimIndex,
         identity: &ClusterIdentity,
         adopt_uid: Option<&String>,
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
         let stateful_set = get_cached_clone(&self.stateful_sets, &identity.name, namespace);
-        let volumes = self.claim_template_name(identity, stateful_set.as_ref(), adopt_uid);
+        let volumes = Self::claim_template_name(claims, identity, stateful_set.as_ref(), adopt_uid);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
         let claims = (0..=crate::api::MAX_CLUSTER_SIZE).filter_map(|o| {
             Some((o, get_cached_clone(&self.claims, &named.pvc_name(o), namespace)?))
@@ -213,7 +224,7 @@ impl ObjectCaches {
     /// Otherwise derives it from the cluster's PVCs. If there are none, derives it from the PVCs that are being adopted
     /// from a deleted cluster, whose UID is `adopt_uid`.
     fn claim_template_name(
-        &self,
+        claims: &ClaimIndex,
         identity: &ClusterIdentity,
         set: Option<&StatefulSet>,
         adopt_uid: Option<&String>,
@@ -224,7 +235,7 @@ impl ObjectCaches {
                 templates.first()?.metadata.name.clone()
             }
             None => {
-                let of = |uid| claim_prefix_for_uid(&self.claims, identity, uid);
+                let of = |uid| claim_prefix_for_uid(claims, identity, uid);
                 of(&identity.uid).or_else(|| of(adopt_uid?.trim()))
             }
         }
@@ -239,16 +250,11 @@ impl ObjectCaches {
     /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
     #[must_use]
     pub fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
-        self.users.wait_until_ready().now_or_never()?.ok()?;
-        let is_theirs = |user: &Arc<EtcdUser>| {
-            user.spec.cluster_ref.name == identity.name
-                && user.metadata.namespace.as_ref() == Some(&identity.namespace)
-                && user.metadata.deletion_timestamp.is_none()
-        };
-        let mut users = self.users.state();
-        users.retain(is_theirs);
-        users.sort_by_key(|user| user.name_any());
-        Some(users)
+        ClusterIndexes::from_current_objects(self).etcd_users(identity)
+    }
+
+    pub(crate) fn has_config_map(&self, name: &str, namespace: &str) -> bool {
+        self.config_maps.get(&ObjectRef::new(name).within(namespace)).is_some()
     }
 
     pub(crate) fn template_ca_config_map_name(&self, identity: &ClusterIdentity) -> Option<String> {

@@ -11,6 +11,8 @@ mod connections;
 mod corruption;
 mod external_members;
 mod foreign_cluster;
+mod indexes;
+mod join_permission;
 mod kubernetes;
 mod live_pods;
 mod members;
@@ -63,6 +65,7 @@ pub use backups::{
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
+    latest_backup::cluster_of_backup_pod,
     restores::{
         OUTAGE_TIME_PREFIX, before_restore_annotation_value, first_member_data_dir,
         has_member_0_been_restored,
@@ -74,6 +77,8 @@ pub use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
 pub(crate) use external_members::approved_removals;
 pub use external_members::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
+pub(crate) use indexes::{ClusterIndexes, cluster_of_claim, cluster_of_user};
+pub(crate) use join_permission::observe_permitted_members;
 pub(crate) use kubernetes::KubernetesObserver;
 pub use live_pods::list_live_pods;
 pub use members::{members_receiving_snapshot, observe_etcd_members};
@@ -132,6 +137,8 @@ pub struct Observed {
     pub membership: Membership,
     /// External members, which this operator does not run.
     pub others: ExternalMembers,
+    /// Why the cluster may not add its first member to the external cluster that its status records.
+    pub join_denied: Option<String>,
     /// Objects that have a name the cluster needs but belong to another owner.
     pub strangers: Vec<UnownedObject>,
     /// The last deleted EtcdCluster with this name that left PVCs behind. `None` once the user has chosen to adopt or

@@ -5,12 +5,9 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::{
-    ResourceExt,
-    runtime::reflector::{Lookup, Store},
-};
+use kube::{ResourceExt, runtime::reflector::Lookup};
 
-use super::CompressedObject;
+use super::indexes::ClaimIndex;
 use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity},
     resources::{
@@ -20,17 +17,16 @@ use crate::{
 };
 
 /// Returns the PVCs of all current and deleted clusters with the name in `identity`, each with its name prefix
-/// (`data-UID`). PVCs are selected by name, so that unrelated cache entries need not be decompressed.
+/// (`data-UID`).
 pub(super) fn pvcs_of_same_name_clusters<'a>(
-    claims: &'a Store<CompressedObject<PersistentVolumeClaim>>,
+    claims: &'a ClaimIndex,
     identity: &'a ClusterIdentity,
 ) -> impl Iterator<Item = (String, PersistentVolumeClaim)> + 'a {
-    claims.state().into_iter().filter_map(|claim| {
+    claims.objects_in_group(&identity.namespace, &identity.name).into_iter().filter_map(|claim| {
         let name = Lookup::name(claim.as_ref())?.into_owned();
-        let here = Lookup::namespace(claim.as_ref()).as_deref() == Some(&identity.namespace);
         // `data-UID-NAME-ORDINAL`
         let (uid, member) = name.strip_prefix("data-")?.split_once('-')?;
-        identity.ordinal_of_name(member).filter(|_| here)?;
+        identity.ordinal_of_name(member)?;
         Some((format!("data-{uid}"), claim.unpack()))
     })
 }
@@ -38,7 +34,7 @@ pub(super) fn pvcs_of_same_name_clusters<'a>(
 /// Returns the name prefix (`data-UID`) of the PVCs that belong to the cluster `uid`. The prefix cannot be derived from
 /// `uid`, because PVCs that were adopted from a deleted cluster still have that cluster's UID in their names.
 pub(super) fn claim_prefix_for_uid(
-    claims: &Store<CompressedObject<PersistentVolumeClaim>>,
+    claims: &ClaimIndex,
     identity: &ClusterIdentity,
     uid: &str,
 ) -> Option<String> {

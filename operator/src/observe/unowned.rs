@@ -20,7 +20,9 @@ use kube::{
 };
 
 use super::{
-    CompressedObject, LiveObjects, is_owned_by,
+    CompressedObject, LiveObjects,
+    indexes::ClaimIndex,
+    is_owned_by,
     retained_claims::{
         adoption_or_creation_time, is_left_by_deleted_cluster, pvcs_of_same_name_clusters,
     },
@@ -243,7 +245,7 @@ fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> b
 /// clusters by name prefix (`data-UID`). A group stays together even if a later cluster adopted only part of it.
 #[must_use]
 pub(super) fn find_deleted_predecessors(
-    claims: &Store<CompressedObject<PersistentVolumeClaim>>,
+    claims: &ClaimIndex,
     identity: &ClusterIdentity,
 ) -> Vec<DeletedCluster> {
     let kept = pvcs_of_same_name_clusters(claims, identity)

@@ -53,6 +53,7 @@ pub(crate) use restore::{
     abort::is_restore_being_aborted,
     in_place::{restore_precondition, restored_cluster_id},
 };
+pub(crate) use rules::is_rolling_restart;
 pub use rules::rule_names;
 pub(crate) use storage::{
     downgrade::is_downgrade_prepared,
@@ -150,6 +151,10 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         let waiting =
             Waiting::Leftovers { member: desired.identity.name.clone(), what: "StatefulSet" };
         return Plan::wait(waiting).with_rule(names::SPARE_OTHERS);
+    }
+    if let Some(why) = observed.join_denied.clone() {
+        let endpoints = observed.others.urls.iter().cloned().collect::<Vec<_>>().join(", ");
+        return Plan::wait(Waiting::JoinRefused { endpoints, why }).with_rule(names::BEGIN);
     }
     let mut plan = match restore::in_place::plan(desired, observed, now) {
         Some(plan) => {

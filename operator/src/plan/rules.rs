@@ -6,7 +6,7 @@
 use jiff::Timestamp;
 
 use super::{
-    Action, Cluster, Waiting,
+    Action, Cluster, Plan, Waiting,
     membership::{evacuate, external_members, external_removal, grow, peer_urls, replace, shrink},
     names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
     outcome::RuleOutcome,
@@ -22,6 +22,8 @@ use crate::{observe::Observed, validate::Desired};
 type RuleWithQuorum = fn(&Cluster<'_>, Timestamp) -> RuleOutcome;
 /// A planner rule that runs without quorum. It may only take harmless actions that could end the outage.
 type RuleWithoutQuorum = fn(&Desired, &Observed, Timestamp) -> Option<Action>;
+
+const ROLLING_RESTART_RULE: &str = "restart outdated members";
 
 /// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
 /// membership is stable, rolling restarts and defragmentation.
@@ -103,7 +105,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
         None,
     ),
     ("stop fenced members", |cluster, _| fence::stop_next_fenced_member(cluster), None),
-    ("restart outdated members", rollout::restart_next_outdated_member, None),
+    (ROLLING_RESTART_RULE, rollout::restart_next_outdated_member, None),
     ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
     ("reclaim database space", defragment::reclaim_space, None),
     ("wait for peer URL updates", |cluster, _| peer_urls::wait_for_url_updates(cluster), None),
@@ -112,6 +114,11 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
 /// Every name that [`Plan::rule`](super::Plan::rule) can have.
 pub fn rule_names() -> impl Iterator<Item = &'static str> {
     OTHER_RULES.iter().copied().chain(RULES.into_iter().map(|(name, ..)| name))
+}
+
+/// Whether `plan` is a step in a rolling restart of healthy members, as opposed to a repair.
+pub(crate) fn is_rolling_restart(plan: &Plan) -> bool {
+    plan.rule == Some(ROLLING_RESTART_RULE)
 }
 
 fn action_to_rule_outcome(action: Option<Action>) -> RuleOutcome {

@@ -14,6 +14,7 @@ use crate::{
         REASON_RESTORE_REJECTED, REASON_RESTORING, REASON_RESUMING, REASON_STOPPED, RestorePhase,
     },
     backup,
+    error::abbreviate,
     etcd::{MemberStatusResponse, exit_cause::ExitCause},
     execute::{ActionOutcome, DeferReason},
     k8s::quantity,
@@ -23,6 +24,9 @@ use crate::{
     tls::CertificatesState,
     validate::Desired,
 };
+
+/// The maximum length of a condition's message, which may quote text from users, webhooks and external etcd members.
+const MAX_MESSAGE_CHARS: usize = 4096;
 
 /// A member that takes longer than this to start, including the image pull, is reported as a problem.
 const MEMBER_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -466,7 +470,7 @@ pub(crate) fn new_condition(
         type_: kind.to_owned(),
         status: if holds { "True" } else { "False" }.to_owned(),
         reason: reason.to_owned(),
-        message: message.into(),
+        message: abbreviate(&message.into(), MAX_MESSAGE_CHARS),
         last_transition_time: Time(Timestamp::UNIX_EPOCH),
         observed_generation: None,
     }

@@ -96,6 +96,7 @@ pub fn compute_status(
         guest: external_members::has_joined_external_cluster(desired, observed, plan),
         pending_approvals: pending_approvals(plan),
         kept_volumes: kept_volumes(observed),
+        shard_lease: previous.shard_lease.clone(),
         backup: match &observed.backups {
             Some(backups) => Some(backup::backup_status(backups)),
             None => drill_comparison_status(observed).or_else(|| previous.backup.clone()),

@@ -79,9 +79,11 @@ pub(crate) fn pair_by_merge_key<'a>(
 ) -> Option<Vec<(&'a Value, &'a Value)>> {
     let (_, keys) = LIST_MERGE_KEYS.iter().find(|(name, _)| *name == list)?;
     let (items, candidates) = (items.as_array()?, candidates.as_array()?);
-    let is_same = |one: &Value, other: &Value| keys.iter().all(|key| one[key] == other[key]);
-    let pair =
-        |item: &'a Value| Some((item, candidates.iter().find(|other| is_same(item, other))?));
+    let merge_key = |item: &Value| keys.iter().map(|key| item[key].to_string()).collect::<Vec<_>>();
+    // Reversed, so that the first of several candidates with one key wins.
+    let mut by_key = std::collections::BTreeMap::new();
+    by_key.extend(candidates.iter().rev().map(|it| (merge_key(it), it)));
+    let pair = |item: &'a Value| Some((item, *by_key.get(&merge_key(item))?));
     Some(items.iter().filter_map(pair).collect())
 }
 

@@ -18,15 +18,27 @@ use crate::{
     },
 };
 
-/// Renders the NetworkPolicy that restricts incoming connections to the members.
+/// Renders the NetworkPolicy that restricts incoming connections to the members, for an operator whose own namespace is
+/// unknown.
 #[must_use]
 pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Value {
+    network_policy_for_operator(desired, options, None)
+}
+
+/// Renders the NetworkPolicy. It admits operator pods from `operator_namespace`, or from any namespace if that is `None`.
+pub(crate) fn network_policy_for_operator(
+    desired: &Desired,
+    options: &NetworkPolicyOptions,
+    operator_namespace: Option<&str>,
+) -> Value {
     let identity = &desired.identity;
     let port = |port: u16| json!({"port": port, "protocol": "TCP"});
     let range = |first: u16, last: u16| json!({"port": first, "endPort": last, "protocol": "TCP"});
     let members = json!({"podSelector": {"matchLabels": identity.labels()}});
     let to = |number: u16, sources: Option<&Vec<NetworkPolicyPeer>>| match sources {
-        Some(sources) => json!({"from": with_operator_peers(sources), "ports": [port(number)]}),
+        Some(sources) => {
+            json!({"from": with_operator_peers(sources, operator_namespace), "ports": [port(number)]})
+        }
         None => json!({"ports": [port(number)]}),
     };
     let peers = [port(PEER_PORT), port(SECURE_PEER_PORT)];
@@ -52,12 +64,18 @@ pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Valu
     })
 }
 
-/// Returns the peers that the NetworkPolicy admits: the given `sources`, operator pods in any namespace, and the
-/// operator's helper pods, such as backup pods.
-fn with_operator_peers(sources: &[NetworkPolicyPeer]) -> Vec<Value> {
+/// Returns the peers that the NetworkPolicy admits: the given `sources`, the operator, and the operator's helper
+/// pods, such as backup pods.
+fn with_operator_peers(
+    sources: &[NetworkPolicyPeer],
+    operator_namespace: Option<&str>,
+) -> Vec<Value> {
+    // Any tenant can put the operator's label on a pod, but the API server sets this label of a namespace.
+    let named =
+        operator_namespace.map(|it| json!({"matchLabels": {"kubernetes.io/metadata.name": it}}));
     let mut all = vec![
         json!({
-            "namespaceSelector": {},
+            "namespaceSelector": named.unwrap_or(json!({})),
             "podSelector": {"matchLabels": {"app.kubernetes.io/name": "etcd-operator"}},
         }),
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/managed-by": "etcd-operator"}}}),

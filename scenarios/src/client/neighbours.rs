@@ -49,9 +49,11 @@ impl User {
         let kubernetes = self.kubernetes_for_neighbours()?;
         let is_running = std::mem::replace(&mut *self.has_hanging_endpoint.lock(), true);
         if !is_running {
-            start_hanging_endpoint(kubernetes).await.map_err(|error| WorldOperationError::Host {
-                doing: "the endpoint that never answers".to_owned(),
-                why: error.to_string(),
+            start_hanging_endpoint(kubernetes).await.map_err(|error| {
+                WorldOperationError::Host {
+                    doing: "the endpoint that never answers".to_owned(),
+                    why: error.to_string(),
+                }
             })?;
         }
         for number in 0..count {
@@ -89,7 +91,8 @@ impl User {
             "metadata": {"name": format!("{NEIGHBOUR_NAME_PREFIX}-{suffix}")},
             "spec": spec,
         });
-        let url = format!("/apis/etcd.etcd.io/v1alpha1/namespaces/{NEIGHBOUR_NAMESPACE}/etcdclusters");
+        let url =
+            format!("/apis/etcd.etcd.io/v1alpha1/namespaces/{NEIGHBOUR_NAMESPACE}/etcdclusters");
         self.create_if_absent(&url, &manifest).await
     }
 

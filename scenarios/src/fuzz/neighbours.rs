@@ -42,7 +42,9 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
         2 if !scenario.instructions().any(deletes_cluster) => {
             join_attempt(scenario.unscripted, &mut random)
         }
-        _ => vec![CREATE_HANGING_NEIGHBOURS.with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)])],
+        _ => {
+            vec![CREATE_HANGING_NEIGHBOURS.with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)])]
+        }
     };
     if let Some(first) = scenario.steps.first_mut() {
         first.instructions.extend(lines);
@@ -77,7 +79,8 @@ mod tests {
 
     #[test]
     fn a_few_seeds_get_neighbours_of_every_cheap_kind() {
-        let text = "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster\n";
+        let text =
+            "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster\n";
         let plain = parse(text).expect("a scenario");
         let all = (0..2_000).map(|seed| maybe_add_neighbours(plain.clone(), Seed(seed)));
         let changed: Vec<Scenario> = all.filter(|it| *it != plain).collect();

@@ -90,7 +90,7 @@ impl ScenarioRun<'_> {
         let acts = acts.iter().filter_map(|act| match act {
             BlindDeletion(_) => Some("deletes objects without a UID precondition"),
             WriteStorm(_) => Some("writes the same object in a hot loop"),
-            HalfABackup(_) | Stray(_) => None,
+            HalfABackup(_) | Stray(_) | WriteForNeighbour(_) => None,
         });
         let restless =
             self.findings.is_not_idle.then_some("keeps making API calls while the cluster is idle");

@@ -213,7 +213,7 @@ fn a_cluster_name_that_looks_like_a_query_is_not_found() {
         let user = EtcdUser::new("typo", serde_json::from_value(spec).expect("a spec"));
         stage.user_api().create(&PostParams::default(), &user).await.expect("a user");
         let _operator = stage.operator("only");
-        stage.wait_for_user_condition("typo", "False", "there is no EtcdCluster").await;
+        stage.wait_for_user_condition("typo", "False", "not a valid object name").await;
     });
     run.expect("a simulation");
 }

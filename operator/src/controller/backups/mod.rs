@@ -30,7 +30,7 @@ use serde_json::json;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::{status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::BackupWatches};
+use super::{shard::Shard, status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::BackupWatches};
 use crate::{
     api::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster, REQUESTED_AT_ANNOTATION},
     backend::Backend,
@@ -39,8 +39,7 @@ use crate::{
     cluster::identity::{ClusterIdentity, domain_from_status},
     error::{error_chain_to_string, permanent_rejection},
     execute::{create_agent_pod, delete_by_uid, write_status},
-    k8s::lookup::find_by_name,
-    k8s::object::NamespacedResource,
+    k8s::{indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource},
     observe::{
         AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
         CachesSynced, DrillCluster, ObjectCaches, agent_pod_view, is_owned_by,
@@ -50,8 +49,8 @@ use crate::{
         backup::{
             agent_keys::mount_decryption_keys,
             agent_pod::{
-                BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, cluster_of_backup,
-                legacy_backup_pod_name, with_pull_policy, with_snapshot_storage,
+                BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
+                with_pull_policy, with_snapshot_storage,
             },
             archiver_pod::archiver_backup_name_prefix,
             image_check::add_image_check,
@@ -69,8 +68,9 @@ pub(super) struct BackupContext {
     pub(super) clusters: Store<EtcdCluster>,
     pub(super) stores: ObjectCaches,
     pub(super) filled: CachesSynced,
-    pub(super) pods: Store<Pod>,
-    pub(super) backups: Store<EtcdBackup>,
+    pub(super) shard: Arc<Shard>,
+    pub(super) pods: IndexedStore<Pod>,
+    pub(super) backups: IndexedStore<EtcdBackup>,
     pub(super) slots: LastStartedBackups,
     pub(super) priority: priority::WaitingOnDemandBackups,
 }
@@ -116,9 +116,9 @@ where
         let name = owner.map(|it| it.name.clone())?;
         Some(ObjectRef::new(&name).within(&pod.namespace()?))
     };
-    Controller::for_stream(watches.backups, watches.store)
+    Controller::for_stream(watches.backups.map(Ok), watches.store.store)
         .graceful_shutdown_on(shutdown)
-        .watches_stream(watches.pods, of_pod)
+        .watches_stream(watches.pods.map(Ok), of_pod)
         .run(reconcile, requeue_after_error, Arc::new(context))
         .for_each(|_| async {})
         .await;
@@ -146,6 +146,15 @@ async fn reconcile(
     let namespace = backup.namespace().unwrap_or_default();
     context.filled.clone().await?;
     let name = &backup.spec.cluster_ref.name;
+    let Some(_permit) = context.shard.work_permit((namespace.clone(), name.clone())) else {
+        // The cluster may move to this shard before the backup is finished.
+        let is_finished = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
+        return Ok(if is_finished {
+            Requeue::await_change()
+        } else {
+            Requeue::requeue(RETRY_DELAY)
+        });
+    };
     let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
     let set = context.stores.stateful_set(name, &namespace);
     let effective = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
@@ -263,12 +272,10 @@ impl BackupContext {
         let is_scheduled = backup.annotations().contains_key(SCHEDULED_ANNOTATION)
             && !own.starts_with(&archiver_backup_name_prefix(&of[1]));
         self.priority.check_backup_may_start(&of, &own, is_scheduled)?;
-        let pods = self.pods.state();
+        let pods = self.pods.objects_in_group(&of[0], &of[1]);
         let other_pods = pods.iter().filter_map(|pod| {
             let works_for = pod.labels().get(BACKUP_LABEL)?;
-            let is_theirs =
-                pod.namespace().as_ref() == Some(&of[0]) && cluster_of_backup(pod) == Some(&of[1]);
-            (is_theirs && *works_for != own).then(|| (works_for, agent_pod_view(pod)))
+            (*works_for != own).then(|| (works_for, agent_pod_view(pod)))
         });
         let mut running = other_pods
             .filter(|(_, pod)| !pod.terminating && matches!(pod.state, AgentState::Running { .. }));
@@ -316,7 +323,7 @@ impl BackupContext {
         let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
         let uid = backup.metadata.uid.as_deref()?;
         let own = possible_pod_names(backup, attempts).into_iter().find_map(|name| {
-            let pod = self.pods.get(&ObjectRef::new(&name).within(namespace))?;
+            let pod = self.pods.store.get(&ObjectRef::new(&name).within(namespace))?;
             is_owned_by(&*pod, uid).then_some(pod)
         });
         own.map(|pod| recovery_guard::backup_pod_state(&pod, cluster))
@@ -326,7 +333,8 @@ impl BackupContext {
     fn earlier_attempt_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
         let last = possible_pod_names(backup, attempts);
         let uid = backup.uid().unwrap_or_default();
-        let pods = self.pods.state();
+        let [namespace, cluster] = cluster_key(backup);
+        let pods = self.pods.objects_in_group(&namespace, &cluster);
         let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
         let own = own.map(|pod| agent_pod_view(pod));
         own.filter(|pod| !last.contains(&pod.name) && !pod.terminating).collect()
@@ -483,11 +491,6 @@ impl BackupContext {
         pruned: &[String],
     ) -> Result<(), BackupError> {
         let namespace = backup.namespace().unwrap_or_default();
-        let is_sibling = |other: &EtcdBackup| {
-            other.spec.cluster_ref == backup.spec.cluster_ref
-                && other.namespace() == backup.namespace()
-                && other.uid() != backup.uid()
-        };
         let is_obsolete = |other: &EtcdBackup| {
             let phase = other.status.as_ref().map(|it| it.phase);
             // Keep a failed copy: it records where its data may be.
@@ -500,9 +503,9 @@ impl BackupContext {
             pruned.contains(&other.name_any())
                 || (phase == Some(BackupPhase::Failed) && is_older && !is_copy())
         };
-        let known = self.backups.state();
+        let known = self.backups.objects_in_group(&namespace, &backup.spec.cluster_ref.name);
         let gone = known.iter().filter(|it| it.annotations().contains_key(SCHEDULED_ANNOTATION));
-        for other in gone.filter(|it| is_sibling(it) && is_obsolete(it)) {
+        for other in gone.filter(|it| it.uid() != backup.uid() && is_obsolete(it)) {
             self.delete_backup(other).await?;
         }
         Ok(())

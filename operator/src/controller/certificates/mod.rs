@@ -5,7 +5,6 @@
 //! until then.
 
 mod cert_manager;
-mod missing_secrets;
 mod objects;
 mod publish;
 mod rotation;
@@ -21,7 +20,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, ResourceExt};
 use tracing::info;
 
-use super::{ReconcileContext, ReconcileFailed};
+use super::{ReconcileContext, ReconcileFailed, watches::SecretsDigest};
 use crate::{
     api::{DesiredStateVersion, EtcdCluster, EtcdUser, PeerConnections, TlsMode},
     cluster::{
@@ -37,7 +36,28 @@ use crate::{
     },
 };
 use cert_manager::IssuanceResult;
-use missing_secrets::is_client_secret_missing;
+
+/// Interval between reconciles of certificates whose Secrets are all watched, and that need no renewal in that time.
+const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// The Secrets of a cluster without EtcdUsers: the CAs, the members' certificates, and the shared client certificate.
+const SECRETS_PER_CLUSTER: usize = 3;
+
+/// How soon the certificates need another reconcile.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stability {
+    /// A rotation is in progress, or there is a problem.
+    Unsettled,
+    /// Nothing is to do now, but a step is due soon, or a certificate comes from a Secret that is not watched.
+    Settled,
+    /// Nothing changes within [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of the operator's Secrets does.
+    Lasting,
+}
+
+impl Stability {
+    fn from_settled(is_settled: bool) -> Self {
+        if is_settled { Self::Settled } else { Self::Unsettled }
+    }
+}
 
 /// TLS settings to use after the user has removed TLS from the spec. Members need certificates until all of them have
 /// stopped using TLS. If their Secret is deleted before then, it is recreated with these settings.
@@ -74,7 +94,7 @@ async fn reconcile_certs_unless_cached(
     desired: &Desired,
     peers: Option<PeerConnections>,
 ) -> Result<Certificates, ReconcileFailed> {
-    let users = context.stores.etcd_users(&desired.identity);
+    let users = context.indexes.etcd_users(&desired.identity);
     let users = users.as_deref().unwrap_or_default();
     let are_plain = peers.unwrap_or_default() == PeerConnections::Plain;
     // The first members may be configured for TLS before the status says so.
@@ -88,16 +108,11 @@ async fn reconcile_certs_unless_cached(
     if desired.tls.is_none() && accepted.is_empty() && are_plain {
         return Ok(Certificates::default());
     }
-    let mut hasher = DefaultHasher::new();
-    let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
-    let domain = &desired.identity.domain;
-    (DesiredStateVersion::from_cluster(cluster), domain, &accepted, uids).hash(&mut hasher);
-    // Another operator instance may have advanced the rotation.
-    context.stores.template_ca_config_map_name(&desired.identity).hash(&mut hasher);
-    let fingerprint = hasher.finish();
+    let secrets = context.secrets.digest(&desired.identity.key());
+    let fingerprint =
+        hash_certificate_inputs(cluster, context, desired, (users, &accepted, secrets));
     if let Some(known) = context.memory.cached_certificates(cluster, fingerprint)
         && !desired.paused
-        && !is_client_secret_missing(cluster, context, desired, users).await
     {
         return Ok(known);
     }
@@ -114,20 +129,46 @@ async fn reconcile_certs_unless_cached(
         false => reconciler.advance_rotation().await,
     };
     use CertificateError::{Awaited, Changed, Refused, Retry};
-    let (found, settled) = match result {
+    let (found, stability) = match result {
         Ok(found) => found,
         Err(Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
         Err(Changed(object)) => return Err(ReconcileFailed::ChangedMeanwhile(object)),
-        Err(Refused(why)) => (Certificates::unavailable(why), false),
-        Err(Awaited(why)) => {
-            (Certificates { is_awaited: true, ..Certificates::unavailable(why) }, false)
-        }
+        Err(Refused(why)) => (Certificates::unavailable(why), Stability::Unsettled),
+        Err(Awaited(why)) => (
+            Certificates { is_awaited: true, ..Certificates::unavailable(why) },
+            Stability::Unsettled,
+        ),
     };
     let end = found.state.as_ref().and_then(|state| state.not_after);
     let lasts = end.map(|end| end.duration_since(context.backend.clock.now()));
     let lasts = lasts.map_or(Duration::MAX, |left| left.try_into().unwrap_or_default());
+    let settled = stability != Stability::Unsettled;
     context.memory.cache_certificates(cluster, fingerprint, settled, lasts, &found);
+    let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
+    let expected = SECRETS_PER_CLUSTER + if has_user_secrets { users.len() } else { 0 };
+    if stability == Stability::Lasting && secrets.count >= expected {
+        context.memory.extend_certificate_cache(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
+    }
     Ok(found)
+}
+
+/// Hashes everything whose change makes cached certificates outdated.
+fn hash_certificate_inputs(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+    desired: &Desired,
+    (users, accepted, secrets): (&[Arc<EtcdUser>], &BTreeSet<String>, SecretsDigest),
+) -> u64 {
+    let (mut hasher, identity) = (DefaultHasher::new(), &desired.identity);
+    let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
+    (DesiredStateVersion::from_cluster(cluster), &identity.domain, accepted, uids, secrets)
+        .hash(&mut hasher);
+    // Another operator instance may have advanced the rotation.
+    let bundle = context.stores.template_ca_config_map_name(identity);
+    let exists =
+        bundle.as_ref().is_some_and(|it| context.stores.has_config_map(it, &identity.namespace));
+    (bundle, exists).hash(&mut hasher);
+    hasher.finish()
 }
 
 enum CertificateError {
@@ -208,17 +249,19 @@ impl CertificateReconciler<'_> {
         Ok(ExternalCertificateState { own, problem, is_awaited })
     }
 
-    async fn read_certs_without_rotating(&self) -> Result<(Certificates, bool), CertificateError> {
+    async fn read_certs_without_rotating(
+        &self,
+    ) -> Result<(Certificates, Stability), CertificateError> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
         let missing = || format!("there is no Secret {name}, and the cluster is paused");
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
-        Ok((self.build_certificates(&in_use, None, BTreeSet::new())?, false))
+        Ok((self.build_certificates(&in_use, None, BTreeSet::new())?, Stability::Unsettled))
     }
 
-    /// Advances the rotation by one step. Returns the certificates, and `true` if no further step is pending.
-    async fn advance_rotation(&self) -> Result<(Certificates, bool), CertificateError> {
+    /// Advances the rotation by one step. Returns the certificates, and how soon they need another reconcile.
+    async fn advance_rotation(&self) -> Result<(Certificates, Stability), CertificateError> {
         let identity = &self.desired.identity;
         let kept = self.get_object_owned_by_cluster::<Secret>(&identity.tls_secret_name()).await?;
         let before = kept.as_ref().and_then(render::read_active_certificates);
@@ -276,19 +319,23 @@ impl CertificateReconciler<'_> {
         let published = self.publish_certificates(&next, &signers).await?;
         let settled = settled && published.without.is_empty();
         certificates.users_without = published.without;
-        Ok((certificates, settled))
+        let is_lasting = settled && is_stable_without_polling(&next, &target, policy);
+        Ok((
+            certificates,
+            if is_lasting { Stability::Lasting } else { Stability::from_settled(settled) },
+        ))
     }
 
-    /// Keeps using the certificates `in_use` while TLS is being disabled. The `bool` says whether all running members
+    /// Keeps using the certificates `in_use` while TLS is being disabled. They are settled once all running members
     /// trust them. If the Secret was recreated, members that started earlier do not trust them until they restart.
     async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
-    ) -> Result<(Certificates, bool), CertificateError> {
+    ) -> Result<(Certificates, Stability), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
         let useless = self.unusable_trust_bundles(in_use).await?;
         let is_settled = useless.is_empty();
-        Ok((self.build_certificates(in_use, None, useless)?, is_settled))
+        Ok((self.build_certificates(in_use, None, useless)?, Stability::from_settled(is_settled)))
     }
 
     fn build_certificates(
@@ -431,6 +478,18 @@ impl CertificateReconciler<'_> {
         checked.map_err(|why| format!("Secret {name}: {}", error_chain_to_string(&why)))?;
         Ok(own)
     }
+}
+
+/// Whether the operator issues all of `active` itself, and no rotation step is due before the next hourly reconcile.
+fn is_stable_without_polling(
+    active: &ActiveCertificates,
+    target: &DesiredCertificates<'_>,
+    policy: ExternalCaPolicy,
+) -> bool {
+    let Ok(now) = target.now.checked_add(WATCHED_CERTS_RECHECK_INTERVAL) else { return false };
+    let later = DesiredCertificates { now, ..*target };
+    target.own.is_none()
+        && active.next_rotation_step_with_policy(&later, policy).is_ok_and(|next| next == *active)
 }
 
 /// Reads a cluster's current certificates without changing anything. Returns `None` if they do not exist yet.

@@ -10,18 +10,19 @@ use std::{
     collections::BTreeMap,
     hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
-    time::Duration,
 };
 
-use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
+use kube::{Api, ResourceExt};
 use serde_json::json;
-use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::{ReconcileContext, ReconcileFailed, reconcile_state::ReconcileRound};
 use crate::{
-    api::{EtcdCluster, EtcdUser, EtcdUserStatus, READY, TlsMode, version::EtcdVersion},
-    cluster::desired::Desired,
+    api::{
+        EtcdCluster, EtcdUser, EtcdUserStatus, MAX_USERS_PER_CLUSTER, READY, TlsMode,
+        version::EtcdVersion,
+    },
+    cluster::{desired::Desired, identity::ClusterKey},
     error::{error_chain_to_string, permanent_rejection},
     etcd::{AccessChange, EtcdCallError, MemberClient, Permissions},
     execute::write_status,
@@ -32,8 +33,6 @@ use crate::{
     resources::tls::user_secret_name,
 };
 use diff::AuthState;
-
-const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 struct UserCondition {
     ready: bool,
@@ -60,13 +59,11 @@ impl ReconcileRound<'_> {
             return self.mark_users_cluster_paused().await.map(|()| true);
         }
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
-        let users = self.context.stores.etcd_users(&desired.identity);
-        let Some(users) = users.filter(|users| !users.is_empty() || serves_tls) else {
+        let users = self.accepted_users().await?;
+        let Some(users) = users.filter(|it| !desired.deleting && (!it.is_empty() || serves_tls))
+        else {
             return Ok(true);
         };
-        if desired.deleting {
-            return Ok(true);
-        }
         let requires_certs = desired.requires_client_certificates();
         let all_require = all_require_client_certificates(desired, observed);
         let mut fingerprint = DefaultHasher::new();
@@ -108,9 +105,30 @@ impl ReconcileRound<'_> {
         Ok(may_act)
     }
 
+    /// Returns the EtcdUsers within the limit, and reports `TooManyUsers` on the others. `None` until the cache has synced.
+    async fn accepted_users(&self) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
+        let identity = &self.desired.identity;
+        let Some(users) = self.context.indexes.cluster_users(&identity.namespace, &identity.name)
+        else {
+            return Ok(None);
+        };
+        if !users.over_limit.is_empty() {
+            let why = format!(
+                "the cluster already has {MAX_USERS_PER_CLUSTER} EtcdUsers, which is the maximum: \
+                 delete one that is no longer needed"
+            );
+            self.write_user_statuses(
+                &users.over_limit,
+                &UserCondition::not_ready("TooManyUsers", why),
+            )
+            .await?;
+        }
+        Ok(Some(users.accepted))
+    }
+
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
     async fn mark_users_cluster_paused(&self) -> Result<(), ReconcileFailed> {
-        let users = self.context.stores.etcd_users(&self.desired.identity).unwrap_or_default();
+        let users = self.context.indexes.etcd_users(&self.desired.identity).unwrap_or_default();
         let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
@@ -331,43 +349,27 @@ fn user_status(
     status
 }
 
-/// Reports `ClusterNotFound` on EtcdUsers whose cluster does not exist. Every other EtcdUser gets its status from the
-/// reconcile of its cluster.
-pub(super) async fn report_orphaned_users(context: Arc<ReconcileContext>) {
-    loop {
-        let changed = context.stores.changed.notified();
-        for user in context.stores.users.state() {
-            if let Err(failed) = report_if_orphaned(&context, &user).await {
-                let (namespace, user) = (user.namespace(), user.name_any());
-                let error = error_chain_to_string(&failed);
-                warn!(namespace, user, error, "failed to reconcile an EtcdUser, retrying");
-            }
-        }
-        // Creating or deleting a cluster does not notify `changed`, so also poll.
-        let _ = timeout(ORPHAN_CHECK_INTERVAL, changed).await;
-    }
-}
-
-async fn report_if_orphaned(
+/// Reports on the EtcdUsers that refer to a cluster which is not in the cache. Every other EtcdUser gets its status from
+/// the reconcile of its cluster.
+pub(super) async fn report_orphaned_users(
     context: &ReconcileContext,
-    user: &EtcdUser,
+    (namespace, cluster): &ClusterKey,
 ) -> Result<(), ReconcileFailed> {
-    let namespace = user.namespace().unwrap_or_default();
-    let cluster = &user.spec.cluster_ref.name;
-    let key = ObjectRef::<EtcdCluster>::new(cluster).within(&namespace);
-    if context.clusters.get(&key).is_some() {
+    let users = context.indexes.users.objects_in_group(namespace, cluster);
+    let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), namespace);
+    if users.is_empty()
+        || find_by_name(&clusters, cluster).await.map_err(ReconcileFailed::User)?.is_some()
+    {
         return Ok(());
     }
-    let why = format!("there is no EtcdCluster {cluster} in the namespace");
-    let condition = UserCondition::not_ready("ClusterNotFound", why);
-    let before = user.status.clone().unwrap_or_default();
-    if before.conditions.iter().any(|it| it.message == condition.message) {
-        return Ok(());
+    for user in users {
+        let condition = if user.spec.refused.is_empty() {
+            let why = format!("there is no EtcdCluster {cluster} in the namespace");
+            UserCondition::not_ready("ClusterNotFound", why)
+        } else {
+            UserCondition::not_ready("InvalidSpec", user.spec.refused.join("; "))
+        };
+        write_user_status(context, &user, &condition).await?;
     }
-    let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
-    let live = find_by_name(&clusters, cluster).await;
-    if live.map_err(ReconcileFailed::User)?.is_some() {
-        return Ok(());
-    }
-    write_user_status(context, user, &condition).await
+    Ok(())
 }

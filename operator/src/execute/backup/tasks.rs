@@ -238,6 +238,7 @@ mod tests {
             desired: &validate(&cluster, "cluster.local").expect("a valid one"),
             latest: &OnceCell::new_with(Some(is_latest)),
             lease: &LeaseGuard::disabled(),
+            operator_namespace: None,
             agent_image: None,
             agent_pull_policy: None,
             agent_variables: &BTreeMap::new(),

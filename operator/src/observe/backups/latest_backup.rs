@@ -10,21 +10,24 @@ use std::{
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    ResourceExt,
-    runtime::{reflector::Store, watcher::Event},
-};
+use kube::{ResourceExt, runtime::watcher::Event};
 
 use super::agents::is_agent_running;
 use crate::{
     api::EtcdBackup,
     cluster::identity::ClusterIdentity,
+    k8s::indexed_store::IndexedStore,
     observe::LogArchiverPodView,
     resources::backup::{agent_pod::cluster_of_backup, archiver_pod::archiver_backup_name_prefix},
 };
 
 /// Annotation that marks the backup taken before a minor version change of etcd.
 pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
+
+/// Returns the name of the cluster that a backup pod reads, or an empty string.
+pub(crate) fn cluster_of_backup_pod(pod: &Pod) -> String {
+    cluster_of_backup(pod).cloned().unwrap_or_default()
+}
 
 /// Namespace and name of a cluster.
 type NamespacedName = (String, String);
@@ -33,7 +36,7 @@ type NamespacedName = (String, String);
 #[derive(Clone, Default)]
 pub struct LatestBackupTracker {
     known: Arc<Mutex<LatestBackupsState>>,
-    pods: Arc<OnceLock<Store<Pod>>>,
+    pods: Arc<OnceLock<IndexedStore<Pod>>>,
 }
 
 #[derive(Default)]
@@ -74,19 +77,16 @@ impl LatestBackupTracker {
         }
     }
 
-    pub(crate) fn set_pod_cache(&self, pods: Store<Pod>) {
+    pub(crate) fn set_pod_cache(&self, pods: IndexedStore<Pod>) {
         // This is called only once.
         let _ = self.pods.set(pods);
     }
 
     /// Whether a backup pod is reading or uploading a snapshot of this cluster.
     pub(in crate::observe) fn is_backup_running(&self, identity: &ClusterIdentity) -> bool {
-        let pods = self.pods.get().map(Store::state).unwrap_or_default();
-        pods.iter().any(|pod| {
-            cluster_of_backup(pod) == Some(&identity.name)
-                && pod.metadata.namespace.as_ref() == Some(&identity.namespace)
-                && is_agent_running(pod)
-        })
+        let pods =
+            self.pods.get().map(|it| it.objects_in_group(&identity.namespace, &identity.name));
+        pods.iter().flatten().any(|pod| is_agent_running(pod))
     }
 
     /// Returns when the log archiver requested a full backup. This is the time `reported`, or the time when the
@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn backup_is_running_while_its_container_runs() {
         let identity = ClusterIdentity::example();
-        let (store, mut writer) = kube::runtime::reflector::store();
+        let (store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
         let known = LatestBackupTracker::default();
         known.set_pod_cache(store);
         for (state, is_read) in [("waiting", false), ("running", true), ("terminated", false)] {
@@ -356,7 +356,7 @@ mod tests {
                 }]},
             }))
             .expect("a pod");
-            writer.apply_watcher_event(&Event::Apply(pod));
+            writer.apply(&Event::Apply(pod));
             assert_eq!(known.is_backup_running(&identity), is_read, "{state}");
         }
     }

@@ -1,0 +1,123 @@
+//! Applies the limits that all clusters share to one cluster's reconcile: slots for the restarts after an operator
+//! upgrade, and the spreading of scheduled backups.
+
+use std::{
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    time::Duration,
+};
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::reconcile_state::ReconcileRound;
+use crate::{
+    backup::{Schedule, due_backup},
+    execute::ActionOutcome,
+    memory::RestartedMember,
+    observe::Observed,
+    plan::{
+        Action, BackupReason, Plan, RestartReason, Task, is_rolling_restart, must_defer_maintenance,
+    },
+    resources::stateful_set::RENDERING_VERSION,
+};
+
+/// Scheduled backups are spread over this much time per cluster, up to `MAX_BACKUP_SPREAD`.
+const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
+const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
+
+/// A restart of a healthy member for the new operator release, which is about to be requested.
+pub(super) struct PlannedRestart {
+    member: RestartedMember,
+    is_slot_new: bool,
+}
+
+impl ReconcileRound<'_> {
+    /// Whether the cluster's pods are outdated only because the operator was upgraded, so that restarting them needs a
+    /// rollout slot. Also frees the slot if the cluster no longer needs it.
+    pub(super) fn needs_rollout_slot(&self, observed: &Observed) -> bool {
+        let (desired, memory) = (self.desired, &self.context.memory);
+        let template = Some(&desired.template_hash);
+        let outdated = || observed.pods.values().filter(|pod| pod.template.as_ref() != template);
+        let is_edited = observed.status.observed_generation != desired.generation
+            || outdated().any(|pod| pod.rendering >= RENDERING_VERSION);
+        let is_outdated = outdated().next().is_some();
+        let was_edited = memory.track_rollout_edit(self.cluster, is_outdated, is_edited);
+        // After a change by the user, a member that stays down says nothing about the release.
+        let is_exempt = is_edited || was_edited || desired.paused || desired.deleting;
+        let (key, rollout) = (desired.identity.key(), &memory.rollout);
+        let now = self.context.backend.clock.now();
+        let needs_slot =
+            is_outdated && !is_exempt && !must_defer_maintenance(desired, observed, now);
+        match rollout.restarted_member(&key) {
+            Some(member) if !is_exempt && self.is_awaited(&member, observed) => {}
+            _ if !needs_slot => rollout.release(&key),
+            Some(_) => rollout.set_restarted_member(&key, None),
+            None => {}
+        }
+        needs_slot
+    }
+
+    /// Whether a restarted member should be running, and is not healthy in its new pod yet.
+    fn is_awaited(&self, member: &RestartedMember, observed: &Observed) -> bool {
+        let name = self.desired.identity.member_name(member.ordinal);
+        let pod = observed.pods.get(&member.ordinal);
+        let has_recovered = pod.is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready);
+        !has_recovered && member.ordinal < self.desired.size && !self.desired.fenced.contains(&name)
+    }
+
+    /// Takes a rollout slot if `plan` restarts a healthy member. Call it right after checking that a slot is free.
+    pub(super) fn reserve_rollout_slot(&self, plan: &Plan) -> Option<PlannedRestart> {
+        let action = plan.action.as_ref().filter(|_| is_rolling_restart(plan))?;
+        let Action::RestartPod { ordinal, uid, why: RestartReason::Outdated } = action else {
+            return None;
+        };
+        let is_slot_new = self.context.memory.rollout.reserve(&self.desired.identity.key());
+        let member = RestartedMember { ordinal: *ordinal, old_pod_uid: uid.clone() };
+        Some(PlannedRestart { member, is_slot_new })
+    }
+
+    /// Keeps the slot if the restart happened. A PodDisruptionBudget or an admission webhook may have blocked it.
+    pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
+        let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
+        if matches!(outcome, ActionOutcome::Done(_)) {
+            rollout.set_restarted_member(&key, Some(restart.member));
+        } else if restart.is_slot_new {
+            rollout.release(&key);
+        }
+    }
+
+    /// Removes a scheduled backup from `plan` until its start time has come and a slot is free. The backup stays due.
+    pub(super) fn defer_scheduled_backup(&self, plan: &mut Plan) {
+        let (key, now) = (self.desired.identity.key(), self.context.backend.clock.now());
+        plan.tasks.retain(|task| match task {
+            Task::BackUp { why: BackupReason::Schedule(time), .. } => {
+                self.backup_start_time(*time) <= now && self.context.backup_slots.try_take(&key)
+            }
+            _ => true,
+        });
+    }
+
+    /// Returns the time until the next scheduled backup starts. `None` if there is none, or if one waits for a slot.
+    pub(super) fn time_until_scheduled_backup(&self, observed: &Observed) -> Option<Duration> {
+        let (backups, now) = (observed.backups.as_ref()?, self.context.backend.clock.now());
+        let due = due_backup(&self.desired.identity.name, backups, now).map(|it| it.time);
+        let time = due.or_else(|| self.backup_schedule()?.next_after(now))?;
+        self.backup_start_time(time).duration_since(now).try_into().ok()
+    }
+
+    /// Returns when the backup for the scheduled `time` starts. Each cluster has its own delay, which grows with the
+    /// number of clusters and ends well before the next scheduled time.
+    fn backup_start_time(&self, time: Timestamp) -> Timestamp {
+        let others = self.context.queue.cluster_count().saturating_sub(1);
+        let spread = BACKUP_SPREAD_PER_CLUSTER.mul_f64(others as f64).min(MAX_BACKUP_SPREAD);
+        let next = self.backup_schedule().and_then(|it| it.next_after(time));
+        let period = next.map_or(SignedDuration::MAX, |next| next.duration_since(time));
+        let hash =
+            BuildHasherDefault::<DefaultHasher>::default().hash_one(self.desired.identity.key());
+        let delay = spread.min(period.unsigned_abs() / 2).mul_f64(hash as f64 / u64::MAX as f64);
+        time.checked_add(delay).unwrap_or(time)
+    }
+
+    fn backup_schedule(&self) -> Option<Schedule> {
+        self.cluster.spec.backup.as_ref()?.schedule.as_ref()?.parse().ok()
+    }
+}

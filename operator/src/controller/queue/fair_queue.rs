@@ -1,0 +1,274 @@
+//! Decides which cluster is reconciled next.
+//!
+//! The namespace with the fewest running reconciles goes first. Among equals, and within a namespace, the order is
+//! first come, first served. No namespace can take all slots, and background work can take only half of them, so a
+//! change to a healthy cluster finds a free slot even while thousands of other clusters hang.
+//!
+//! Invariants: a cluster is in the queue at most once, and is never reconciled twice at the same time. A request that
+//! arrives during a reconcile causes another one.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use crate::cluster::identity::ClusterKey;
+
+/// The maximum number of running reconciles. It bounds connections and memory: a reconcile that waits for three
+/// unreachable members holds about 300 KiB.
+const MAX_RUNNING: usize = 256;
+const MAX_RUNNING_PER_NAMESPACE: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::controller) enum Priority {
+    /// A periodic check, a retry after a long or slow wait, or the first reconcile after the operator starts.
+    Background,
+    /// A reaction to a change, or the next step of work in progress.
+    Urgent,
+}
+
+const PRIORITIES: [Priority; 2] = [Priority::Background, Priority::Urgent];
+
+/// A number that orders requests by their arrival.
+type Ticket = u64;
+
+#[derive(Clone, Copy)]
+enum State {
+    Scheduled {
+        at: Instant,
+        priority: Priority,
+    },
+    Waiting {
+        ticket: Ticket,
+        priority: Priority,
+    },
+    /// `again` is set if another reconcile was requested after this one started.
+    Running {
+        priority: Priority,
+        again: Option<Priority>,
+    },
+}
+
+#[derive(Default)]
+struct RunningCount {
+    all: usize,
+    background: usize,
+}
+
+impl RunningCount {
+    fn has_room(&self, priority: Priority, limit: usize) -> bool {
+        self.all < limit && (priority == Priority::Urgent || self.background < limit / 2)
+    }
+
+    fn add(&mut self, priority: Priority) {
+        self.all += 1;
+        self.background += usize::from(priority == Priority::Background);
+    }
+
+    fn remove(&mut self, priority: Priority) {
+        self.all -= 1;
+        self.background -= usize::from(priority == Priority::Background);
+    }
+}
+
+#[derive(Default)]
+struct NamespaceQueue {
+    /// For each priority, the names of the waiting clusters.
+    waiting: [BTreeMap<Ticket, String>; 2],
+    running: RunningCount,
+}
+
+impl NamespaceQueue {
+    /// Returns this namespace's place among all namespaces, or `None` if it has nothing that may start.
+    fn rank(&self, priority: Priority) -> Option<(usize, Ticket)> {
+        let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
+        let has_room = self.running.has_room(priority, MAX_RUNNING_PER_NAMESPACE);
+        has_room.then_some((self.running.all, *ticket))
+    }
+}
+
+#[derive(Default)]
+pub(super) struct FairQueue {
+    clusters: BTreeMap<ClusterKey, State>,
+    timers: BTreeSet<(Instant, ClusterKey)>,
+    namespaces: BTreeMap<String, NamespaceQueue>,
+    /// For each priority, the namespaces that may start a reconcile, by rank.
+    startable: [BTreeMap<(usize, Ticket), String>; 2],
+    waiting_since: BTreeMap<Ticket, Instant>,
+    running: RunningCount,
+    next_ticket: Ticket,
+}
+
+impl FairQueue {
+    /// Requests a reconcile as soon as possible. A cluster that is already waiting keeps its place.
+    pub(super) fn request(&mut self, key: &ClusterKey, priority: Priority, now: Instant) {
+        let (ticket, priority) = match self.clusters.get_mut(key) {
+            Some(State::Running { again, .. }) => {
+                *again = (*again).max(Some(priority));
+                return;
+            }
+            Some(&mut State::Waiting { ticket, priority: earlier }) => {
+                self.update_namespace(&key.0, |it| it.waiting[earlier as usize].remove(&ticket));
+                (ticket, priority.max(earlier))
+            }
+            Some(&mut State::Scheduled { at, priority: planned }) => {
+                self.timers.remove(&(at, key.clone()));
+                (self.issue_ticket(now), priority.max(planned))
+            }
+            None => (self.issue_ticket(now), priority),
+        };
+        self.clusters.insert(key.clone(), State::Waiting { ticket, priority });
+        self.update_namespace(&key.0, |it| {
+            it.waiting[priority as usize].insert(ticket, key.1.clone())
+        });
+    }
+
+    /// Returns the next cluster to reconcile, and counts it as running until [`Self::finish`].
+    pub(super) fn start_next(&mut self, now: Instant) -> Option<ClusterKey> {
+        while let Some((at, key)) = self.timers.first().filter(|(at, _)| *at <= now).cloned() {
+            self.request(&key, Priority::Background, at);
+        }
+        let allowed = PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING));
+        let firsts =
+            allowed.filter_map(|it| Some((self.startable[it as usize].first_key_value()?, it)));
+        let ((&(_, ticket), namespace), priority) = firsts.min()?;
+        let namespace = namespace.clone();
+        let name = self.update_namespace(&namespace, |queue| {
+            queue.running.add(priority);
+            queue.waiting[priority as usize].remove(&ticket)
+        })?;
+        self.running.add(priority);
+        self.waiting_since.remove(&ticket);
+        let key = (namespace, name);
+        self.clusters.insert(key.clone(), State::Running { priority, again: None });
+        Some(key)
+    }
+
+    /// Ends a running reconcile. `next` says when, and with which priority, the following one is due.
+    pub(super) fn finish(
+        &mut self,
+        key: &ClusterKey,
+        next: Option<(Duration, Priority)>,
+        now: Instant,
+    ) {
+        let Some(State::Running { priority, again }) = self.clusters.remove(key) else { return };
+        self.running.remove(priority);
+        self.update_namespace(&key.0, |queue| queue.running.remove(priority));
+        if let Some((delay, priority)) = next {
+            self.clusters.insert(key.clone(), State::Scheduled { at: now + delay, priority });
+            self.timers.insert((now + delay, key.clone()));
+        }
+        if let Some(priority) = again {
+            self.request(key, priority, now);
+        }
+    }
+
+    pub(super) fn next_timer(&self) -> Option<Instant> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    /// The number of clusters that are running, waiting or scheduled.
+    pub(super) fn cluster_count(&self) -> usize {
+        self.clusters.len()
+    }
+
+    /// The number of clusters that are due and have no slot, and since when the first of them has been waiting.
+    pub(super) fn backlog(&self) -> (usize, Option<Instant>) {
+        (self.waiting_since.len(), self.waiting_since.values().next().copied())
+    }
+
+    fn issue_ticket(&mut self, now: Instant) -> Ticket {
+        self.next_ticket += 1;
+        self.waiting_since.insert(self.next_ticket, now);
+        self.next_ticket
+    }
+
+    /// Changes a namespace's queue, and moves the namespace to its new rank.
+    fn update_namespace<T>(
+        &mut self,
+        name: &str,
+        change: impl FnOnce(&mut NamespaceQueue) -> T,
+    ) -> T {
+        let queue = self.namespaces.entry(name.to_owned()).or_default();
+        let before = PRIORITIES.map(|priority| queue.rank(priority));
+        let result = change(queue);
+        for (priority, before) in PRIORITIES.into_iter().zip(before) {
+            let startable = &mut self.startable[priority as usize];
+            before.and_then(|rank| startable.remove(&rank));
+            startable.extend(queue.rank(priority).map(|rank| (rank, name.to_owned())));
+        }
+        if queue.running.all == 0 && queue.waiting.iter().all(BTreeMap::is_empty) {
+            self.namespaces.remove(name);
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::from_fn;
+
+    use super::{
+        Priority::{Background, Urgent},
+        *,
+    };
+
+    fn key(namespace: impl ToString, name: impl ToString) -> ClusterKey {
+        (namespace.to_string(), name.to_string())
+    }
+
+    fn start_all(queue: &mut FairQueue, now: Instant) -> Vec<ClusterKey> {
+        from_fn(|| queue.start_next(now)).collect()
+    }
+
+    #[test]
+    fn clusters_start_in_the_order_of_their_first_request() {
+        let (mut queue, now) = (FairQueue::default(), Instant::now());
+        for name in ["c", "a", "b", "c"] {
+            queue.request(&key("n", name), Urgent, now);
+        }
+        assert_eq!(queue.backlog(), (3, Some(now)));
+        assert_eq!(start_all(&mut queue, now), ["c", "a", "b"].map(|name| key("n", name)));
+        assert_eq!(queue.backlog(), (0, None));
+    }
+
+    #[test]
+    fn a_namespace_gets_the_next_free_slot_ahead_of_the_backlog_of_busy_ones() {
+        let (mut queue, now) = (FairQueue::default(), Instant::now());
+        (0..600).for_each(|name| queue.request(&key(0, name), Urgent, now));
+        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_PER_NAMESPACE);
+        (0..6000).for_each(|name| queue.request(&key(name % 10, name), Urgent, now));
+        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING - MAX_RUNNING_PER_NAMESPACE);
+        queue.request(&key("quiet", "demo"), Urgent, now);
+        assert_eq!(queue.start_next(now), None);
+        queue.finish(&key(0, 0), None, now);
+        assert_eq!(start_all(&mut queue, now), [key("quiet", "demo")]);
+    }
+
+    #[test]
+    fn background_work_leaves_slots_for_changes() {
+        let (mut queue, now) = (FairQueue::default(), Instant::now());
+        (0..1000).for_each(|namespace| queue.request(&key(namespace, "a"), Background, now));
+        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING / 2);
+        queue.request(&key(999, "a"), Urgent, now);
+        assert_eq!(start_all(&mut queue, now), [key(999, "a")]);
+    }
+
+    #[test]
+    fn a_request_during_a_reconcile_replaces_the_timer() {
+        let (mut queue, now, demo) = (FairQueue::default(), Instant::now(), key("n", "demo"));
+        let delay = Duration::from_secs(8);
+        queue.request(&demo, Urgent, now);
+        assert!(queue.start_next(now).is_some());
+        queue.request(&demo, Urgent, now);
+        assert_eq!(queue.start_next(now), None, "it is still running");
+        queue.finish(&demo, Some((delay, Background)), now);
+        assert!(queue.next_timer().is_none() && queue.start_next(now).is_some());
+        queue.finish(&demo, Some((delay, Background)), now);
+        assert!(queue.start_next(now).is_none() && queue.start_next(now + delay).is_some());
+        queue.finish(&demo, None, now);
+        assert!(queue.cluster_count() == 0 && queue.namespaces.is_empty());
+    }
+}

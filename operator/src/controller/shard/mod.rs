@@ -1,0 +1,248 @@
+//! Divides the clusters among several operators (shards), each with its own Lease.
+//!
+//! Selectors say which shard should manage a cluster, and `status.shardLease` says which one does. The two differ while
+//! a cluster moves: the old shard finishes its work and releases the cluster, and only then the new shard claims it. If
+//! the old shard is not running, the new one takes the cluster while it holds the old shard's Lease ([`takeover`]). A
+//! cluster without `status.shardLease` belongs to the Lease of an operator without shards.
+//!
+//! Invariants: two shards never act on one cluster at the same time, even if their selectors overlap. Every change of
+//! `status.shardLease` has the `resourceVersion` as a precondition.
+
+mod takeover;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{
+    Api, Client, ResourceExt,
+    api::{Patch, PatchParams},
+    core::{PartialObjectMeta, Selector, SelectorExt},
+    runtime::reflector::{ObjectRef, Store},
+};
+use serde_json::json;
+use tracing::{info, warn};
+
+use super::{Options, ReconcileContext, ReconcileFailed, queue::Requeue};
+use crate::{
+    api::EtcdCluster,
+    cluster::identity::{ClusterKey, DRILL_ANNOTATION},
+    memory::cluster_key,
+    resources::FIELD_MANAGER,
+};
+pub(super) use takeover::take_over_clusters;
+
+/// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
+const RELEASED: &str = "none";
+/// The field manager of `status.shardLease`. It differs from that of the other status fields, whose server-side apply
+/// therefore neither sets nor removes this field.
+const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";
+const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// Selects the clusters of one shard. A cluster must match both selectors.
+#[derive(Clone, Debug, Default)]
+pub struct ShardSelectors {
+    /// Matches the labels of the EtcdCluster.
+    pub clusters: Selector,
+    /// Matches the labels of the EtcdCluster's namespace.
+    pub namespaces: Option<Selector>,
+}
+
+/// What this operator has to do with a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Ownership {
+    Manage,
+    Ignore,
+    Release,
+    Claim,
+    /// The cluster is selected, but still belongs to the shard with this Lease (`NAMESPACE/NAME`).
+    AwaitRelease(String),
+}
+
+pub(super) struct Shard {
+    /// This operator's Lease, and the Lease of an operator without shards. `None` without leader election, in which
+    /// case no other operator exists.
+    leases: Option<(String, String)>,
+    selectors: Option<ShardSelectors>,
+    clusters: Store<EtcdCluster>,
+    /// The namespaces that match the namespace selector, if there is one.
+    namespaces: Option<Store<PartialObjectMeta<Namespace>>>,
+    state: Mutex<ShardState>,
+    takeovers: takeover::PendingTakeovers,
+}
+
+#[derive(Default)]
+struct ShardState {
+    /// For each cluster with work in progress outside its reconcile, a counter of the [`WorkPermit`]s.
+    permits: BTreeMap<ClusterKey, usize>,
+    /// For each cluster whose release was sent, the cached `resourceVersion` that the release makes outdated.
+    releasing: BTreeMap<ClusterKey, Option<String>>,
+}
+
+/// Keeps a cluster from being released to another shard.
+pub(super) struct WorkPermit<'a> {
+    shard: &'a Shard,
+    cluster: ClusterKey,
+}
+
+impl Drop for WorkPermit<'_> {
+    fn drop(&mut self) {
+        let permits = &mut self.shard.lock().permits;
+        if let Some(count) = permits.remove(&self.cluster).filter(|count| *count > 1) {
+            permits.insert(self.cluster.clone(), count - 1);
+        }
+    }
+}
+
+impl Shard {
+    pub(super) fn new(
+        options: &Options,
+        clusters: Store<EtcdCluster>,
+        namespaces: Option<Store<PartialObjectMeta<Namespace>>>,
+    ) -> Arc<Self> {
+        let leases = options.leadership.as_ref().map(|lease| {
+            let own = format!("{}/{}", lease.namespace, lease.name);
+            let unsharded = format!("{}/{FIELD_MANAGER}", lease.namespace);
+            (own.clone(), if options.shard.is_some() { unsharded } else { own })
+        });
+        let (selectors, state) = (options.shard.clone(), Mutex::default());
+        Arc::new(Self {
+            leases,
+            selectors,
+            clusters,
+            namespaces,
+            state,
+            takeovers: Default::default(),
+        })
+    }
+
+    /// Decides what to do with `cluster`, which must be the version that is in the cache now.
+    pub(super) fn ownership(&self, cluster: &EtcdCluster) -> Ownership {
+        let is_selected = self.is_selected(cluster);
+        let Some((own, unsharded)) = &self.leases else {
+            return if is_selected { Ownership::Manage } else { Ownership::Ignore };
+        };
+        let holder = cluster.shard_lease().unwrap_or(unsharded);
+        let is_releasing =
+            self.lock().releasing.get(&cluster_key(cluster)) == Some(&cluster.resource_version());
+        match (holder == own, is_selected) {
+            (true, true) if !is_releasing => Ownership::Manage,
+            (true, _) => Ownership::Release,
+            (false, false) => Ownership::Ignore,
+            (false, true) if holder == RELEASED => Ownership::Claim,
+            (false, true) => Ownership::AwaitRelease(holder.to_owned()),
+        }
+    }
+
+    /// Returns a permit to work on the cluster outside its reconcile, or `None` if this operator does not manage it.
+    /// Work for a cluster that does not exist is permitted: it only reports that fact, in the same way in every shard.
+    pub(super) fn work_permit(&self, key: ClusterKey) -> Option<WorkPermit<'_>> {
+        if self.cached_cluster(&key).is_some_and(|it| self.ownership(&it) != Ownership::Manage) {
+            return None;
+        }
+        *self.lock().permits.entry(key.clone()).or_default() += 1;
+        Some(WorkPermit { shard: self, cluster: key })
+    }
+
+    pub(super) fn cached_cluster(
+        &self,
+        (namespace, name): &ClusterKey,
+    ) -> Option<Arc<EtcdCluster>> {
+        self.clusters.get(&ObjectRef::new(name).within(namespace))
+    }
+
+    /// Drops the record of a release once the cache shows its result.
+    pub(super) fn forget_release(&self, key: &ClusterKey) {
+        self.lock().releasing.remove(key);
+    }
+
+    fn is_selected(&self, cluster: &EtcdCluster) -> bool {
+        let Some(selectors) = &self.selectors else { return true };
+        let namespace = cluster.namespace().unwrap_or_default();
+        // The temporary cluster of a drill (restore test) has no labels, and goes with the cluster that it tests.
+        let is_drill = cluster.annotations().contains_key(DRILL_ANNOTATION);
+        let owner = cluster.owner_references().first().filter(|_| is_drill);
+        let tested =
+            owner.and_then(|it| self.cached_cluster(&(namespace.clone(), it.name.clone())));
+        let namespaces = self.namespaces.as_ref();
+        selectors.clusters.matches(tested.as_deref().unwrap_or(cluster).labels())
+            && namespaces.is_none_or(|it| it.get(&ObjectRef::new(&namespace)).is_some())
+    }
+
+    async fn claim(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
+        let own = self.leases.as_ref().filter(|(own, unsharded)| own != unsharded);
+        write_shard_lease(kube, cluster, own.map(|(own, _)| own.as_str())).await
+    }
+
+    async fn release_unless_busy(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
+        let key = cluster_key(cluster);
+        if self.lock().permits.contains_key(&key) {
+            return Ok(());
+        }
+        self.lock().releasing.insert(key, cluster.resource_version());
+        write_shard_lease(kube, cluster, Some(RELEASED)).await
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ShardState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Takes the next step in moving `cluster` between shards. Returns `None` if this operator manages the cluster.
+pub(super) async fn reconcile_ownership(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+) -> Result<Option<Requeue>, ReconcileFailed> {
+    let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
+    let ownership = shard.ownership(cluster);
+    if ownership != Ownership::Release {
+        shard.forget_release(&key);
+    }
+    match ownership {
+        Ownership::Manage => return Ok(None),
+        Ownership::Ignore => {
+            context.forget_cluster(&key);
+            return Ok(Some(Requeue::OnChange));
+        }
+        Ownership::Release => {
+            context.forget_cluster(&key);
+            shard.release_unless_busy(kube, cluster).await.map_err(ReconcileFailed::Status)?;
+            return Ok(Some(Requeue::After(RELEASE_RETRY_DELAY)));
+        }
+        Ownership::Claim => shard.claim(kube, cluster).await.map_err(ReconcileFailed::Status)?,
+        Ownership::AwaitRelease(lease) => shard.takeovers.add(lease, key),
+    }
+    let delay =
+        context.memory.next_backoff_delay(cluster, "shard".to_owned(), context.idle_interval());
+    Ok(Some(Requeue::After(delay)))
+}
+
+/// Sets `status.shardLease`, unless the cluster has changed. The caller retries with the cache's next version.
+async fn write_shard_lease(
+    kube: &Client,
+    cluster: &EtcdCluster,
+    lease: Option<&str>,
+) -> kube::Result<()> {
+    let (namespace, name) = cluster_key(cluster);
+    let patch = Patch::Merge(json!({
+        "metadata": {"resourceVersion": cluster.resource_version()},
+        "status": {"shardLease": lease},
+    }));
+    let clusters: Api<EtcdCluster> = Api::namespaced(kube.clone(), &namespace);
+    match clusters.patch_status(&name, &PatchParams::apply(SHARD_FIELD_MANAGER), &patch).await {
+        Ok(written) if written.shard_lease() == lease => {
+            info!(namespace, cluster = name, lease, "changed the cluster's shard");
+        }
+        Ok(_) => warn!(
+            namespace,
+            cluster = name,
+            "the CRD lacks status.shardLease: apply this release's CRDs"
+        ),
+        Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}

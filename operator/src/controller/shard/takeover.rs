@@ -1,0 +1,144 @@
+//! Takes clusters from a shard that is not running, and so cannot release them.
+//!
+//! This operator acquires that shard's Lease like a standby replica would, claims the clusters, and releases the Lease.
+//! No replica of the other shard can act in between, and one that leads later starts with fresh caches. If the other
+//! shard is running, its Lease never expires, and it releases the clusters itself.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use futures::{StreamExt, stream::FuturesUnordered};
+use kube::Client;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep},
+};
+use tracing::{debug, warn};
+
+use super::{Ownership, Shard};
+use crate::{
+    api::EtcdCluster,
+    cluster::identity::ClusterKey,
+    controller::{
+        ReconcileContext,
+        leader_election::{LeaderElectionConfig, LeaderElector},
+    },
+    metrics::Metrics,
+};
+
+const PENDING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A wait of this length is logged. A running shard normally releases a cluster within seconds.
+const LONG_WAIT_THRESHOLD: Duration = Duration::from_secs(60);
+const MAX_CONCURRENT_CLAIMS: usize = 16;
+
+/// The selected clusters that other shards still hold, by the Lease of those shards.
+#[derive(Default)]
+pub(super) struct PendingTakeovers {
+    clusters: Mutex<BTreeMap<String, BTreeSet<ClusterKey>>>,
+    added: Notify,
+}
+
+impl PendingTakeovers {
+    pub(super) fn add(&self, lease: String, cluster: ClusterKey) {
+        self.lock().entry(lease).or_default().insert(cluster);
+        self.added.notify_one();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<ClusterKey>>> {
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Shard {
+    /// Returns the pending clusters that still belong to `lease`, and forgets the others.
+    fn clusters_held_by(&self, lease: &str) -> Vec<Arc<EtcdCluster>> {
+        let (mut pending, mut held) = (self.takeovers.lock(), Vec::new());
+        let awaited = Ownership::AwaitRelease(lease.to_owned());
+        let mut keys = pending.remove(lease).unwrap_or_default();
+        keys.retain(|key| {
+            let cluster = self.cached_cluster(key).filter(|it| self.ownership(it) == awaited);
+            cluster.map(|cluster| held.push(cluster)).is_some()
+        });
+        if !keys.is_empty() {
+            pending.insert(lease.to_owned(), keys);
+        }
+        held
+    }
+}
+
+/// Competes for the Lease of each shard that holds a cluster which this operator selects. Never returns.
+pub(in crate::controller) async fn take_over_clusters(context: &ReconcileContext) {
+    let (pending, mut attempts) = (&context.shard.takeovers, FuturesUnordered::new());
+    let mut contested = BTreeSet::new();
+    loop {
+        let leases: Vec<String> = pending.lock().keys().cloned().collect();
+        for lease in leases.into_iter().filter(|lease| contested.insert(lease.clone())) {
+            attempts.push(async move {
+                take_over_from(&lease, context).await;
+                lease
+            });
+        }
+        tokio::select! {
+            biased;
+            Some(lease) = attempts.next() => drop(contested.remove(&lease)),
+            () = pending.added.notified() => {}
+        }
+    }
+}
+
+async fn take_over_from(lease: &str, context: &ReconcileContext) {
+    let (shard, options) = (&*context.shard, &context.options);
+    let (Some(own), Some((namespace, name))) = (&options.leadership, lease.split_once('/')) else {
+        return wait_until_released(shard, lease).await;
+    };
+    // Each watched namespace competes on its own, and must not mistake another one's hold on the Lease for its own.
+    let identity =
+        format!("{}/takeover/{}", own.identity, options.namespace.as_deref().unwrap_or("all"));
+    let config =
+        LeaderElectionConfig { namespace: namespace.to_owned(), name: name.to_owned(), identity };
+    // Separate metrics, so that this election does not change the operator's readiness.
+    let elector = LeaderElector::new(&context.backend, config, Metrics::default());
+    let mut held = tokio::select! {
+        biased;
+        () = wait_until_released(shard, lease) => return,
+        held = elector.acquire() => held,
+    };
+    let kube = held.leadership_guard().wrap_client(&context.backend.kube);
+    tokio::select! {
+        biased;
+        lost = elector.renew_until_lost(&mut held) => debug!(lease, %lost, "takeover interrupted"),
+        () = claim_clusters(shard, lease, &kube) => elector.release(held).await,
+    }
+}
+
+async fn wait_until_released(shard: &Shard, lease: &str) {
+    let (began, mut is_logged) = (Instant::now(), false);
+    while let Some(example) = shard.clusters_held_by(lease).first() {
+        if began.elapsed() >= LONG_WAIT_THRESHOLD && !std::mem::replace(&mut is_logged, true) {
+            let (namespace, cluster) = (&example.metadata.namespace, &example.metadata.name);
+            warn!(
+                namespace,
+                cluster,
+                lease,
+                "the operator that holds this Lease has not released the cluster: check that the \
+                 selectors of the two operators do not overlap"
+            );
+        }
+        sleep(PENDING_CHECK_INTERVAL).await;
+    }
+}
+
+/// Claims each pending cluster once. If that fails, the cluster's next reconcile makes it pending again.
+async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
+    let clusters = shard.clusters_held_by(lease);
+    shard.takeovers.lock().remove(lease);
+    let claim = |cluster: Arc<EtcdCluster>| async move {
+        if let Err(error) = shard.claim(kube, &cluster).await {
+            debug!(lease, %error, "failed to claim a cluster");
+        }
+    };
+    futures::stream::iter(clusters).for_each_concurrent(MAX_CONCURRENT_CLAIMS, claim).await;
+}

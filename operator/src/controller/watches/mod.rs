@@ -1,0 +1,343 @@
+//! Sets up one watch for each resource kind. Each watch updates a cache and requests reconciles.
+//!
+//! Watches of built-in kinds select only objects with the operator's label. To save memory, the caches omit
+//! `managedFields` (half of a typical object) and most of each pod's spec.
+
+mod secret_versions;
+mod source;
+mod triggers;
+mod trim;
+
+use std::{fmt::Debug, future::ready, sync::Arc};
+
+use futures::{StreamExt, stream::BoxStream};
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::core::v1::{Namespace, Pod, Secret},
+};
+use kube::{
+    Api, Client, Resource, ResourceExt,
+    core::{DeserializeGuard, PartialObjectMeta},
+    runtime::{
+        reflector::{self, Store},
+        watcher::{self, Event},
+    },
+};
+use serde::de::DeserializeOwned;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+use super::{
+    Options,
+    queue::{Priority, WorkQueue},
+};
+use crate::{
+    api::{EtcdBackup, EtcdCluster, EtcdUser},
+    backup::SCHEDULED_ANNOTATION,
+    cluster::identity::{ClusterKey, DEFAULT_DOMAIN},
+    k8s::{indexed_store::IndexedStore, object::NamespacedResource},
+    memory::{BackupSlots, cluster_key},
+    observe::{
+        ClusterIndexes, CompressedObject, LatestBackupTracker, ObjectCaches, ObjectCompressor,
+        cluster_of_backup_pod, cluster_of_claim, cluster_of_user,
+    },
+    resources::backup::agent_pod::BACKUP_LABEL,
+    validate::cluster_identity,
+};
+pub(super) use secret_versions::{SecretVersions, SecretsDigest};
+use source::{Need, WatchEvents, paged_watcher_config, skip_unparsable_object, watch_events};
+use triggers::{Triggers, needs_reconcile, owning_cluster};
+
+pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
+
+/// Page size for lists of metadata, whose items are small.
+const METADATA_PAGE_SIZE: u32 = 500;
+
+/// The caches of the cluster controller, and the streams that fill them while they are polled.
+pub(super) struct ClusterWatches {
+    pub(super) streams: Vec<BoxStream<'static, ()>>,
+    pub(super) queue: WorkQueue,
+    pub(super) clusters: Store<EtcdCluster>,
+    /// The namespaces that match the shard's namespace selector, if it has one.
+    pub(super) namespaces: Option<Store<PartialObjectMeta<Namespace>>>,
+    pub(super) stores: ObjectCaches,
+    pub(super) indexes: ClusterIndexes,
+    pub(super) secrets: SecretVersions,
+    /// Clusters whose pods have changed.
+    pub(super) touched: UnboundedReceiver<ClusterKey>,
+}
+
+/// The caches of the backup controller, indexed by cluster, and the streams of changed objects that fill them.
+pub(super) struct BackupWatches {
+    pub(super) backups: BoxStream<'static, EtcdBackup>,
+    pub(super) store: IndexedStore<EtcdBackup>,
+    pub(super) pods: BoxStream<'static, Pod>,
+    pub(super) pod_store: IndexedStore<Pod>,
+}
+
+pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatches {
+    let mut watches = WatchBuilder::new(client, options, WorkQueue::default());
+    let clusters = watches.watch_etcd_clusters();
+    let (touch, touched) = unbounded_channel();
+    let (pods, mut writer) = reflector::store();
+    // The receiver lives as long as the watches.
+    let on_pod_change = move |cluster| drop(touch.send(cluster));
+    watches.watch_managed_kind(
+        Need::Required,
+        trim::trim_pod_spec,
+        move |it| writer.apply_watcher_event(it),
+        on_pod_change,
+    );
+    let (claims, mut writer) = IndexedStore::with_writer(cluster_of_claim);
+    watches.watch_managed_kind(Need::Required, |_| (), move |it| drop(writer.apply(it)), drop);
+    let indexes = ClusterIndexes { claims, users: watches.watch_users() };
+    let stores = ObjectCaches {
+        pods,
+        claims: indexes.claims.store.clone(),
+        stateful_sets: watches.cache_managed_kind(Need::Required),
+        config_maps: watches.cache_managed_kind(Need::Required),
+        services: watches.cache_managed_kind(Need::Required),
+        budgets: watches.cache_managed_kind(Need::Required),
+        policies: watches.cache_managed_kind(Need::Optional),
+        users: indexes.users.store.clone(),
+        latest_backups: LatestBackupTracker::default(),
+        changed: Arc::default(),
+    };
+    let (secrets, namespaces) = (watches.watch_secrets(), watches.watch_namespaces(&clusters));
+    let WatchBuilder { streams, queue, .. } = watches;
+    let notifying = |stream: BoxStream<'static, ()>| {
+        let changed = Arc::clone(&stores.changed);
+        stream.inspect(move |()| changed.notify_waiters()).boxed()
+    };
+    let streams = streams.into_iter().map(notifying).collect();
+    let clusters = clusters.store;
+    ClusterWatches { streams, queue, clusters, namespaces, stores, indexes, secrets, touched }
+}
+
+/// Creates the watches for EtcdBackups and their pods. They also keep the cluster controller up to date.
+pub(super) fn watch_backups(
+    client: &Client,
+    options: &Options,
+    clusters: &ClusterWatches,
+    slots: BackupSlots,
+) -> BackupWatches {
+    let watches = WatchBuilder::new(client, options, clusters.queue.clone());
+    let (latest, queue) = (clusters.stores.latest_backups.clone(), clusters.queue.clone());
+    let (pod_store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
+    latest.set_pod_cache(pod_store.clone());
+    let config = paged_watcher_config().labels(BACKUP_LABEL);
+    let pods = watches.events::<Pod>(config, Need::Required).filter_map(move |event| {
+        let event = event.modify(|pod| {
+            pod.managed_fields_mut().clear();
+            trim::trim_pod_spec(pod);
+        });
+        writer.apply(&event);
+        ready(into_object(event))
+    });
+    let (store, mut writer) =
+        IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
+    let policy = options.policy.clone();
+    let backups =
+        watches.custom_resource_events::<EtcdBackup>(Need::Optional).filter_map(move |event| {
+            latest.apply_event(&event);
+            let event = event.modify(|backup| {
+                policy.enforce_on_backup(backup);
+                trim::trim_finished_backup(backup);
+            });
+            let was_running = writer.apply(&event).filter(|it| !is_finished(it));
+            let has_ended = !matches!(&event, Event::Apply(backup) if !is_finished(backup));
+            if let Some(backup) = was_running.filter(|_| has_ended) {
+                let cluster =
+                    (backup.namespace().unwrap_or_default(), backup.spec.cluster_ref.name.clone());
+                if backup.annotations().contains_key(SCHEDULED_ANNOTATION) {
+                    slots.release(&cluster);
+                }
+                queue.request(&cluster, Priority::Background);
+            }
+            ready(if matches!(event, Event::Delete(_)) { None } else { into_object(event) })
+        });
+    BackupWatches { backups: backups.boxed(), store, pods: pods.boxed(), pod_store }
+}
+
+fn is_finished(backup: &EtcdBackup) -> bool {
+    backup.status.as_ref().is_some_and(|it| it.phase.is_final())
+}
+
+fn into_object<K>(event: Event<K>) -> Option<K> {
+    match event {
+        Event::Apply(object) | Event::Delete(object) | Event::InitApply(object) => Some(object),
+        Event::Init | Event::InitDone => None,
+    }
+}
+
+pub(super) fn api_for_watched_namespace<K>(client: &Client, options: &Options) -> Api<K>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+{
+    match &options.namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    }
+}
+
+struct WatchBuilder<'a> {
+    client: &'a Client,
+    options: &'a Options,
+    queue: WorkQueue,
+    streams: Vec<BoxStream<'static, ()>>,
+}
+
+impl<'a> WatchBuilder<'a> {
+    fn new(client: &'a Client, options: &'a Options, queue: WorkQueue) -> Self {
+        Self { client, options, queue, streams: Vec::new() }
+    }
+
+    fn events<K>(&self, config: watcher::Config, need: Need) -> WatchEvents<K>
+    where
+        K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+        K: Clone + DeserializeOwned + Debug + Send + 'static,
+    {
+        let api = api_for_watched_namespace(self.client, self.options);
+        watch_events(api, config, need, &self.options.metrics)
+    }
+
+    /// Watches one of the operator's own kinds. There is no label selector, because users create these objects.
+    fn custom_resource_events<K: NamespacedResource + Send + 'static>(
+        &self,
+        need: Need,
+    ) -> WatchEvents<K> {
+        let events = self.events::<DeserializeGuard<K>>(paged_watcher_config(), need);
+        let events = events.filter_map(|event| ready(skip_unparsable_object(event)));
+        events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
+    }
+
+    /// Returns the cache of EtcdClusters, with all clusters of a namespace in the group `""`.
+    fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
+        let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
+        let (mut triggers, policy) = (Triggers::new(&self.queue), self.options.policy.clone());
+        let cached = store.store.clone();
+        let events = self.custom_resource_events::<EtcdCluster>(Need::Required).map(move |event| {
+            let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
+            let before = writer.apply(&event);
+            let is_deleted = matches!(event, Event::Delete(_));
+            triggers.on_event(&event, |after| match before.filter(|_| !is_deleted) {
+                Some(before) if !needs_reconcile(&before, after) => Vec::new(),
+                // The temporary cluster of a drill (restore test) changes shards together with this cluster.
+                _ => [cluster_key(after)].into_iter().chain(drill_of(after, &cached)).collect(),
+            });
+        });
+        self.streams.push(events.boxed());
+        store
+    }
+
+    fn watch_users(&mut self) -> IndexedStore<EtcdUser> {
+        let (store, mut writer) = IndexedStore::with_writer(cluster_of_user);
+        let mut triggers = Triggers::new(&self.queue);
+        let events = self.custom_resource_events::<EtcdUser>(Need::Optional).map(move |event| {
+            let event = event.modify(trim::fill_empty_cluster_ref);
+            writer.apply(&event);
+            triggers.on_event(&event, |user| {
+                // A user that moves to another cluster affects both clusters.
+                let left = user.status.as_ref().and_then(|status| status.cluster.clone());
+                let namespace = user.namespace().unwrap_or_default();
+                let names = [cluster_of_user(user)].into_iter().chain(left);
+                names.map(move |name| (namespace.clone(), name))
+            });
+        });
+        self.streams.push(events.boxed());
+        store
+    }
+
+    fn watch_secrets(&mut self) -> SecretVersions {
+        let (versions, mut triggers) = (SecretVersions::default(), Triggers::new(&self.queue));
+        let config =
+            watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels(MANAGED_BY_SELECTOR);
+        let writer = versions.clone();
+        let events =
+            self.events::<PartialObjectMeta<Secret>>(config, Need::Optional).map(move |event| {
+                writer.apply(&event);
+                triggers.on_event(&event, owning_cluster);
+            });
+        self.streams.push(events.boxed());
+        versions
+    }
+
+    fn watch_namespaces(
+        &mut self,
+        clusters: &IndexedStore<EtcdCluster>,
+    ) -> Option<Store<PartialObjectMeta<Namespace>>> {
+        let selector = self.options.shard.as_ref()?.namespaces.as_ref()?;
+        let config = watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels_from(selector);
+        let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
+        let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
+        let mut triggers = Triggers::new(&self.queue);
+        let events =
+            watch_events(api, config, Need::Required, &self.options.metrics).map(move |event| {
+                let event = event.modify(|it| {
+                    it.metadata = kube::api::ObjectMeta {
+                        name: it.metadata.name.take(),
+                        ..Default::default()
+                    }
+                });
+                writer.apply_watcher_event(&event);
+                triggers.on_event(&event, |namespace| {
+                    let clusters = clusters.objects_in_group(&namespace.name_any(), "");
+                    clusters.into_iter().map(|it| cluster_key(&it))
+                });
+            });
+        self.streams.push(events.boxed());
+        Some(store)
+    }
+
+    fn cache_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
+        &mut self,
+        need: Need,
+    ) -> Store<CompressedObject<K>> {
+        let (store, mut writer) = reflector::store();
+        self.watch_managed_kind(need, |_| (), move |event| writer.apply_watcher_event(event), drop);
+        store
+    }
+
+    /// Watches the objects of one built-in kind that the operator created. Passes each event to `update_cache`, and
+    /// then each affected cluster to `on_change`.
+    fn watch_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
+        &mut self,
+        need: Need,
+        trim: fn(&mut K),
+        mut update_cache: impl FnMut(&Event<CompressedObject<K>>) + Send + 'static,
+        on_change: impl Fn(ClusterKey) + Send + 'static,
+    ) {
+        let (packer, mut triggers) = (ObjectCompressor::default(), Triggers::new(&self.queue));
+        let config =
+            paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
+        let events = self.events::<K>(config, need).map(move |event| {
+            let event = event.modify(|object| {
+                object.managed_fields_mut().clear();
+                trim(object);
+            });
+            update_cache(&pack_watch_event(&packer, &event));
+            triggers.on_event(&event, owning_cluster).into_iter().for_each(&on_change);
+        });
+        self.streams.push(events.boxed());
+    }
+}
+
+/// Returns the temporary cluster of a drill (restore test) of `cluster`, if there is one.
+fn drill_of(cluster: &EtcdCluster, cached: &Store<EtcdCluster>) -> Option<ClusterKey> {
+    let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok()?;
+    let drill =
+        reflector::ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);
+    cached.get(&drill).map(|it| cluster_key(&it))
+}
+
+fn pack_watch_event<K: NamespacedResource>(
+    packer: &ObjectCompressor,
+    event: &Event<K>,
+) -> Event<CompressedObject<K>> {
+    match event {
+        Event::Apply(object) => Event::Apply(packer.pack(object)),
+        Event::Delete(object) => Event::Delete(packer.pack(object)),
+        Event::Init => Event::Init,
+        Event::InitApply(object) => Event::InitApply(packer.pack(object)),
+        Event::InitDone => Event::InitDone,
+    }
+}

@@ -1,0 +1,75 @@
+//! Tracks the versions of the Secrets that the operator created, so that it need not poll them.
+//!
+//! The watch behind this requests only metadata, and only of Secrets with the operator's label.
+
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::{core::PartialObjectMeta, runtime::watcher::Event};
+
+use super::triggers::owning_cluster;
+use crate::cluster::identity::ClusterKey;
+
+/// For each cluster, the hashes of its Secrets' names and `resourceVersion`s.
+type VersionsByCluster = BTreeMap<ClusterKey, BTreeMap<u64, u64>>;
+
+/// Summarizes the Secrets of one cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(in crate::controller) struct SecretsDigest {
+    pub(in crate::controller) count: usize,
+    hash: u64,
+}
+
+#[derive(Clone, Default)]
+pub(in crate::controller) struct SecretVersions(Arc<Mutex<SecretVersionsState>>);
+
+#[derive(Default)]
+struct SecretVersionsState {
+    current: VersionsByCluster,
+    /// The part of a list that has arrived so far.
+    listed: VersionsByCluster,
+}
+
+impl SecretVersions {
+    /// Returns a value that changes whenever one of the cluster's Secrets does. Its count is 0 until the watch has
+    /// synced, which it never does if the operator's role lacks the permission.
+    pub(in crate::controller) fn digest(&self, cluster: &ClusterKey) -> SecretsDigest {
+        let state = self.lock();
+        let versions = state.current.get(cluster);
+        SecretsDigest { count: versions.map_or(0, BTreeMap::len), hash: hash(&versions) }
+    }
+
+    pub(super) fn apply(&self, event: &Event<PartialObjectMeta<Secret>>) {
+        let state = &mut *self.lock();
+        match event {
+            Event::Apply(secret) => record_version(&mut state.current, secret, true),
+            Event::Delete(secret) => record_version(&mut state.current, secret, false),
+            Event::Init => state.listed.clear(),
+            Event::InitApply(secret) => record_version(&mut state.listed, secret, true),
+            Event::InitDone => state.current = std::mem::take(&mut state.listed),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SecretVersionsState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn record_version(all: &mut VersionsByCluster, secret: &PartialObjectMeta<Secret>, exists: bool) {
+    let Some(cluster) = owning_cluster(secret) else { return };
+    let (mut versions, name) =
+        (all.remove(&cluster).unwrap_or_default(), hash(&secret.metadata.name));
+    versions.remove(&name);
+    versions.extend(exists.then(|| (name, hash(&secret.metadata.resource_version))));
+    if !versions.is_empty() {
+        all.insert(cluster, versions);
+    }
+}
+
+fn hash(value: &impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}

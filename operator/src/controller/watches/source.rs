@@ -1,0 +1,175 @@
+//! Lists and watches one resource kind, retries after errors, and reports whether its cache has synced.
+
+use std::{fmt::Debug, time::Duration};
+
+use futures::{StreamExt, stream::BoxStream};
+use kube::{
+    Api, Resource,
+    api::ObjectMeta,
+    core::{DeserializeGuard, error_boundary::InvalidObject},
+    runtime::{
+        WatchStreamExt,
+        utils::Backoff,
+        watcher::{self, DefaultBackoff, Event},
+    },
+};
+use serde::de::DeserializeOwned;
+use tracing::{debug, warn};
+
+use crate::{error::error_chain_to_string, metrics::Metrics};
+
+pub(super) type WatchEvents<K> = BoxStream<'static, Event<K>>;
+
+/// Whether the operator can work without a cache.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    Required,
+    /// The role or the CRDs of an earlier release may not allow the watch. That does not make the operator unready.
+    Optional,
+}
+
+/// Returns the events of a watch, which starts when the stream is polled. Errors are logged and retried. The operator is
+/// not ready while the watch is listing the objects.
+pub(super) fn watch_events<K>(
+    api: Api<K>,
+    config: watcher::Config,
+    need: Need,
+    metrics: &Metrics,
+) -> WatchEvents<K>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+{
+    let (sync, mut is_logged) = (metrics.add_cache(K::plural(&()).into_owned()), false);
+    let mut is_unavailable = false;
+    let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
+    let events = events.filter_map(move |event| {
+        match &event {
+            Ok(Event::Init) => sync.set_pending(!is_unavailable),
+            Ok(Event::InitDone) => {
+                sync.set_pending(false);
+                (is_unavailable, is_logged) = (false, false);
+            }
+            Ok(_) => {}
+            Err(watcher::Error::InitialListFailed(error)) => {
+                let is_denied =
+                    matches!(error, kube::Error::Api(it) if [403, 404].contains(&it.code));
+                is_unavailable = is_denied && need == Need::Optional;
+                sync.set_pending(!is_unavailable);
+                if !std::mem::replace(&mut is_logged, true) {
+                    let error = error_chain_to_string(error);
+                    warn!(error, "failed to list {}, retrying", K::plural(&()));
+                }
+            }
+            Err(error) => debug!(%error, "watch failed, retrying"),
+        }
+        std::future::ready(event.ok())
+    });
+    events.boxed()
+}
+
+/// Returns a watcher configuration that lists objects in small pages. This lowers the operator's peak memory, which
+/// occurs during the lists at startup, when each page is held both raw and parsed.
+pub(super) fn paged_watcher_config() -> watcher::Config {
+    watcher::Config::default().page_size(50)
+}
+
+/// Drops watch events for objects that fail to deserialize, as after an operator rollback, so that one such object does
+/// not fail the whole watch. The cache keeps that object's last readable version.
+pub(super) fn skip_unparsable_object<K>(event: Event<DeserializeGuard<K>>) -> Option<Event<K>>
+where
+    K: Resource<DynamicType = ()> + DeserializeOwned,
+{
+    let read = |object: DeserializeGuard<K>| match object.0 {
+        Ok(object) => Some(object),
+        Err(InvalidObject { error, metadata }) => {
+            let (namespace, name) = (metadata.namespace, metadata.name);
+            warn!(
+                namespace,
+                name,
+                error,
+                "ignoring an {} that cannot be parsed; it may have been written for a newer \
+                 operator version",
+                K::kind(&())
+            );
+            None
+        }
+    };
+    Some(match event {
+        Event::Apply(object) => Event::Apply(read(object)?),
+        Event::InitApply(object) => Event::InitApply(read(object)?),
+        // A deletion counts even if the object is unreadable.
+        Event::Delete(DeserializeGuard(Ok(object))) => Event::Delete(object),
+        Event::Delete(DeserializeGuard(Err(unread))) => {
+            Event::Delete(object_from_metadata(&unread.metadata)?)
+        }
+        Event::Init => Event::Init,
+        Event::InitDone => Event::InitDone,
+    })
+}
+
+/// Builds a placeholder object with `metadata` and an empty spec, for a deleted object that could not be parsed.
+fn object_from_metadata<K: Resource<DynamicType = ()> + DeserializeOwned>(
+    metadata: &ObjectMeta,
+) -> Option<K> {
+    let object = serde_json::json!({
+        "apiVersion": K::api_version(&()),
+        "kind": K::kind(&()),
+        "metadata": metadata,
+        "spec": {},
+    });
+    serde_json::from_value(object).ok()
+}
+
+/// Backoff for restarting a failed watch. The delay never exceeds the default reconcile interval.
+///
+/// `kube`'s default delay grows to 30 s, so cluster statuses could stay outdated that long after an API server outage.
+#[derive(Default)]
+struct WatchBackoff(DefaultBackoff);
+
+const MAX_WATCH_BACKOFF: Duration = Duration::from_secs(8);
+
+impl Iterator for WatchBackoff {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        self.0.next().map(|pause| pause.min(MAX_WATCH_BACKOFF))
+    }
+}
+
+impl Backoff for WatchBackoff {
+    fn reset(&mut self) {
+        self.0.reset();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::ResourceExt;
+
+    use super::*;
+    use crate::api::EtcdCluster;
+
+    #[test]
+    fn one_cluster_that_cannot_be_read_hides_no_other() {
+        let event = |phase: &str| -> DeserializeGuard<EtcdCluster> {
+            let cluster = serde_json::json!({
+                "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+                "metadata": {"name": "demo", "namespace": "n"},
+                "spec": {"storage": {"retentionPolicy": "Keep"}}, "status": {"phase": phase},
+            });
+            serde_json::from_value(cluster).expect("metadata")
+        };
+        assert!(skip_unparsable_object(Event::InitApply(event("Running"))).is_some());
+        assert!(skip_unparsable_object(Event::InitApply(event("Dancing"))).is_none());
+        let gone = skip_unparsable_object(Event::Delete(event("Dancing")));
+        assert!(matches!(gone, Some(Event::Delete(it)) if it.name_any() == "demo"));
+    }
+
+    #[test]
+    fn watch_backoff_is_capped_at_eight_seconds() {
+        let pauses: Vec<Duration> = WatchBackoff::default().take(12).collect();
+        assert!(pauses[0] < Duration::from_secs(2), "{pauses:?}");
+        assert!(pauses.iter().all(|pause| *pause <= MAX_WATCH_BACKOFF));
+        assert_eq!(pauses.last(), Some(&MAX_WATCH_BACKOFF));
+    }
+}

@@ -1,0 +1,70 @@
+//! Turns watch events into reconcile requests.
+//!
+//! Invariants: a cluster is requested only after the cache shows the change. A cache takes over a list only when the list
+//! is complete, so the clusters in a list are requested at its end.
+
+use std::collections::BTreeSet;
+
+use kube::{Resource, ResourceExt, runtime::watcher::Event};
+
+use crate::{
+    api::{DesiredStateVersion, EtcdCluster},
+    cluster::identity::ClusterKey,
+    controller::queue::{Priority, WorkQueue},
+    resources::backup::agent_pod::CLUSTER_LABEL,
+};
+
+const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
+
+/// Requests the reconciles for the events of one watch.
+pub(super) struct Triggers {
+    queue: WorkQueue,
+    listed: BTreeSet<ClusterKey>,
+}
+
+impl Triggers {
+    pub(super) fn new(queue: &WorkQueue) -> Self {
+        Self { queue: queue.clone(), listed: BTreeSet::new() }
+    }
+
+    /// Requests reconciles of the clusters that `affected` returns for the event's object. Call it after the cache has
+    /// applied `event`. Returns the clusters that were requested.
+    pub(super) fn on_event<K, I: IntoIterator<Item = ClusterKey>>(
+        &mut self,
+        event: &Event<K>,
+        affected: impl FnOnce(&K) -> I,
+    ) -> BTreeSet<ClusterKey> {
+        let (clusters, priority) = match event {
+            Event::Apply(object) | Event::Delete(object) => {
+                (affected(object).into_iter().collect(), Priority::Urgent)
+            }
+            Event::InitApply(object) => {
+                self.listed.extend(affected(object));
+                return BTreeSet::new();
+            }
+            Event::Init => return BTreeSet::new(),
+            Event::InitDone => (std::mem::take(&mut self.listed), Priority::Background),
+        };
+        clusters.iter().for_each(|cluster| self.queue.request(cluster, priority));
+        clusters
+    }
+}
+
+/// Returns the cluster that an object belongs to. Uses labels, because PVCs and pods are not directly owned by the
+/// cluster.
+pub(super) fn owning_cluster(object: &impl Resource) -> Option<ClusterKey> {
+    // The log archiver pod has no instance label, so that no Service of the user selects it.
+    let labels = object.labels();
+    let cluster = labels.get(INSTANCE_LABEL).or_else(|| labels.get(CLUSTER_LABEL))?;
+    Some((object.namespace()?, cluster.clone()))
+}
+
+/// Whether a change of an EtcdCluster needs a reconcile. A change of the status does not, because two operators that
+/// write different statuses would otherwise trigger each other's reconciles forever.
+pub(super) fn needs_reconcile(before: &EtcdCluster, after: &EtcdCluster) -> bool {
+    let version = DesiredStateVersion::from_cluster;
+    version(before) != version(after)
+        || before.annotations() != after.annotations()
+        || before.labels() != after.labels()
+        || before.shard_lease() != after.shard_lease()
+}

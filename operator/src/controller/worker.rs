@@ -1,0 +1,254 @@
+//! Runs the watches, the work queue and the controllers for one watched namespace, or for all namespaces.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures::{
+    FutureExt, StreamExt,
+    future::{Shared, join},
+    stream::select_all,
+};
+use kube::runtime::{
+    events::{Recorder, Reporter},
+    reflector::Store,
+};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, info, warn};
+
+use super::{
+    Options, ReconcileFailed, backups,
+    queue::{Requeue, WorkQueue},
+    reconcile::reconcile_cluster,
+    shard::{Shard, reconcile_ownership, take_over_clusters},
+    status_patch::CrdCompatibility,
+    stopped_members::report_stopped_members,
+    users::report_orphaned_users,
+    watches::{BackupWatches, ClusterWatches, SecretVersions, watch_backups},
+};
+use crate::{
+    api::EtcdCluster,
+    backend::Backend,
+    cluster::identity::ClusterKey,
+    error::error_chain_to_string,
+    k8s::lease_guard::LeaseGuard,
+    memory::{BackupSlots, FleetRollout, ReconcileMemory, cluster_key},
+    observe::{CachesClosed, CachesSynced, ClusterIndexes, ConnectionPool, ObjectCaches},
+    resources::FIELD_MANAGER,
+};
+
+/// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the
+/// next leader is waiting.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
+
+/// The deadline of one reconcile. It allows for the slowest steps, such as a defragmentation, which may take 5 minutes.
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// Minimum delay after a failed reconcile, to protect the API server. It applies even if a watch event arrives.
+const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// In a large fleet, idle clusters are checked at this rate in total, because each check needs new TLS connections. The
+/// kubelet's probes still report a failed member through its pod, which causes a reconcile at once.
+const IDLE_CHECKS_PER_SECOND: f64 = 50.0;
+/// With jitter, this stays below the 5 minutes after which an alert says that a cluster is not being reconciled.
+const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(200);
+
+/// What the controllers of all watched namespaces share while this operator leads.
+pub(super) struct LeadershipTerm<'a> {
+    pub(super) backend: &'a Backend,
+    pub(super) lease: LeaseGuard,
+    pub(super) rollout: FleetRollout,
+    pub(super) backup_slots: BackupSlots,
+}
+
+pub(super) struct ReconcileContext {
+    pub(super) backend: Backend,
+    pub(super) options: Options,
+    /// Event recorder. All reconciles share it, so that repeated events are aggregated.
+    pub(super) events: Recorder,
+    pub(super) clusters: Store<EtcdCluster>,
+    pub(super) stores: ObjectCaches,
+    pub(super) indexes: ClusterIndexes,
+    pub(super) secrets: SecretVersions,
+    pub(super) queue: WorkQueue,
+    pub(super) shard: Arc<Shard>,
+    pub(super) backup_slots: BackupSlots,
+    pub(super) connections: ConnectionPool,
+    pub(super) memory: ReconcileMemory,
+    /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
+    pub(super) lease: LeaseGuard,
+    /// Tracks whether the installed CRD is older than this operator; see [`super::status_patch`].
+    pub(super) old_crd: CrdCompatibility,
+}
+
+impl ReconcileContext {
+    fn new(term: &LeadershipTerm<'_>, options: Options, watches: &ClusterWatches) -> Self {
+        let instance = options.leadership.as_ref().map(|it| it.identity.clone());
+        let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance };
+        Self {
+            backend: term.backend.clone(),
+            events: Recorder::new(term.backend.kube.clone(), reporter),
+            clusters: watches.clusters.clone(),
+            stores: watches.stores.clone(),
+            indexes: watches.indexes.clone(),
+            secrets: watches.secrets.clone(),
+            queue: watches.queue.clone(),
+            shard: Shard::new(&options, watches.clusters.clone(), watches.namespaces.clone()),
+            backup_slots: term.backup_slots.clone(),
+            connections: ConnectionPool::default(),
+            memory: ReconcileMemory::with_rollout(watches.clusters.clone(), term.rollout.clone()),
+            lease: term.lease.clone(),
+            old_crd: CrdCompatibility::default(),
+            options,
+        }
+    }
+
+    /// Returns the time between two reconciles of a cluster in which nothing changes.
+    pub(super) fn idle_interval(&self) -> Duration {
+        let seconds = self.queue.cluster_count() as f64 / IDLE_CHECKS_PER_SECOND;
+        let needed = Duration::from_secs_f64(seconds).min(MAX_IDLE_INTERVAL);
+        if needed <= self.options.look_every {
+            return self.options.look_every;
+        }
+        // The jitter spreads out clusters that were all reconciled together at startup.
+        needed.mul_f64(0.75 + 0.5 * fastrand::f64()).max(self.options.look_every)
+    }
+
+    pub(super) fn forget_cluster(&self, cluster: &ClusterKey) {
+        self.memory.forget_cluster(cluster);
+        self.options.metrics.forget_cluster(cluster);
+    }
+
+    fn backup_context(
+        &self,
+        watches: &BackupWatches,
+        filled: CachesSynced,
+    ) -> backups::BackupContext {
+        backups::BackupContext {
+            backend: self.backend.clone(),
+            image: self.options.agent_image.clone(),
+            pull_policy: self.options.agent_pull_policy.clone(),
+            variables: self.options.agent_variables.clone(),
+            domain: self.options.domain.clone(),
+            clusters: self.clusters.clone(),
+            stores: self.stores.clone(),
+            filled,
+            shard: Arc::clone(&self.shard),
+            pods: watches.pod_store.clone(),
+            backups: watches.store.clone(),
+            slots: Mutex::default(),
+            priority: Default::default(),
+        }
+    }
+}
+
+pub(super) async fn run_in_namespace<F>(
+    term: &LeadershipTerm<'_>,
+    options: Options,
+    watches: ClusterWatches,
+    shutdown: Shared<F>,
+) where
+    F: Future<Output = ()> + Send + Sync + 'static,
+{
+    let backup_watches =
+        watch_backups(&term.backend.kube, &options, &watches, term.backup_slots.clone());
+    let (filled, gauges) = (wait_until_synced(&watches), options.metrics.add_queue());
+    let context = Arc::new(ReconcileContext::new(term, options, &watches));
+    let for_backups = context.backup_context(&backup_watches, filled.clone());
+    info!("watching EtcdClusters");
+    let clusters = async {
+        tokio::select! {
+            biased;
+            () = shutdown.clone() => {}
+            Ok(()) = filled => {
+                context.queue.run(&gauges, |key| reconcile(key, &context), shutdown.clone()).await;
+            }
+        }
+    };
+    let reconciles = join(clusters, backups::run(backup_watches, for_backups, shutdown.clone()));
+    let deadline = shutdown.clone().then(|()| sleep(SHUTDOWN_GRACE_PERIOD));
+    tokio::select! {
+        biased;
+        // The watches come first, so that a reconcile sees every event that has arrived.
+        () = select_all(watches.streams).for_each(|()| async {}) => {}
+        _ = reconciles => {}
+        () = report_stopped_members(Arc::clone(&context), watches.touched) => {}
+        () = take_over_clusters(&context) => {}
+        () = deadline => info!("shutdown deadline reached, cancelling reconciles"),
+    }
+}
+
+/// Returns a future that completes once every cache that a reconcile depends on has synced.
+fn wait_until_synced(watches: &ClusterWatches) -> CachesSynced {
+    let (owned, clusters) = (watches.stores.wait_until_synced(), watches.clusters.clone());
+    let namespaces = watches.namespaces.clone();
+    let filled = async move {
+        clusters.wait_until_ready().await.map_err(|_| CachesClosed)?;
+        if let Some(namespaces) = namespaces {
+            namespaces.wait_until_ready().await.map_err(|_| CachesClosed)?;
+        }
+        owned.await
+    };
+    filled.boxed().shared()
+}
+
+async fn reconcile(key: ClusterKey, context: &ReconcileContext) -> Requeue {
+    let Some(cluster) = context.shard.cached_cluster(&key) else {
+        return clean_up_missing_cluster(&key, context).await;
+    };
+    let result =
+        timeout(RECONCILE_TIMEOUT, reconcile_if_managed(&cluster, context).boxed()).await;
+    match result.unwrap_or(Err(ReconcileFailed::TimedOut(RECONCILE_TIMEOUT))) {
+        Ok(requeue) => requeue,
+        Err(failed) => {
+            sleep(MIN_DELAY_AFTER_ERROR).await;
+            requeue_after_error(&cluster, &failed, context)
+        }
+    }
+}
+
+async fn reconcile_if_managed(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+) -> Result<Requeue, ReconcileFailed> {
+    if let Some(requeue) = reconcile_ownership(cluster, context).await? {
+        return Ok(requeue);
+    }
+    let (metrics, began) = (&context.options.metrics, Instant::now());
+    metrics.record_reconcile_start(cluster);
+    let requeue = reconcile_cluster(cluster, context).await?;
+    metrics.record_reconcile_success(cluster, began.elapsed());
+    Ok(requeue)
+}
+
+async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) -> Requeue {
+    context.forget_cluster(key);
+    context.shard.forget_release(key);
+    let Err(failed) = report_orphaned_users(context, key).await else { return Requeue::OnChange };
+    let ((namespace, cluster), error) = (key, error_chain_to_string(&failed));
+    warn!(
+        namespace,
+        cluster, error, "failed to reconcile the EtcdUsers of a missing cluster, retrying"
+    );
+    Requeue::After(context.idle_interval())
+}
+
+/// Requeues a failed reconcile with a delay that grows with consecutive failures.
+fn requeue_after_error(
+    cluster: &EtcdCluster,
+    failed: &ReconcileFailed,
+    context: &ReconcileContext,
+) -> Requeue {
+    let class = failed.metric_label();
+    let delay = context.memory.next_backoff_delay(cluster, class.clone(), context.idle_interval());
+    let delay = delay.max(MIN_RETRY_DELAY);
+    let ((namespace, name), error) = (cluster_key(cluster), error_chain_to_string(failed));
+    if context.options.metrics.record_reconcile_failure(cluster, &class) {
+        warn!(namespace, cluster = name, class, error, "reconcile failed, retrying");
+    } else {
+        debug!(namespace, cluster = name, class, error, ?delay, "reconcile failed again");
+    }
+    Requeue::After(delay)
+}

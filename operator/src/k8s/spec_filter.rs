@@ -1,0 +1,300 @@
+//! Removes oversized and deeply nested specs from API responses, before they are parsed.
+//!
+//! The CRDs accept almost any spec. Parsing a huge one takes 200 times its size in memory, and one that exceeds
+//! serde_json's recursion limit fails the list of all objects. This filter replaces such a spec with a description of
+//! it ([`OverLimitSpec`]), which the spec parser reports as an error of that one object. It also empties
+//! `managedFields`, which mirror the spec's structure and which the operator does not use.
+//!
+//! Invariants: the filter streams, and buffers at most [`MAX_SPEC_BYTES`] however large the response is.
+
+use bytes::Bytes;
+use http::Request;
+use http_body_util::BodyExt;
+use kube::{Client, client::Body};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// The maximum size of a spec as JSON. The last valid spec is recorded in an annotation, and Kubernetes limits the
+/// annotations of an object to 256 KiB in total.
+pub const MAX_SPEC_BYTES: usize = 240 << 10;
+/// The maximum nesting of objects and arrays in a spec, counting the spec itself. The deepest valid field is at 15.
+pub const MAX_SPEC_DEPTH: usize = 64;
+
+const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
+/// The only field of a replaced spec. Its value is an [`OverLimitSpec`].
+const OVER_LIMIT_FIELD: &str = "etcd.etcd.io/over-limit";
+
+/// Describes a spec that was too large or too deep to be parsed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OverLimitSpec {
+    bytes: usize,
+    depth: usize,
+    /// Whether the spec seems to ask for encrypted backups.
+    pub(crate) mentions_encryption: bool,
+}
+
+impl OverLimitSpec {
+    /// Returns the description in `spec`, if the filter has replaced that spec.
+    pub(crate) fn from_spec(spec: &Value) -> Option<Self> {
+        Self::deserialize(spec.get(OVER_LIMIT_FIELD)?).ok()
+    }
+
+    pub(crate) fn message(&self) -> String {
+        let Self { bytes, depth, .. } = self;
+        if *depth > MAX_SPEC_DEPTH {
+            return format!("spec is nested {depth} levels deep: the maximum is {MAX_SPEC_DEPTH}");
+        }
+        let kib = MAX_SPEC_BYTES >> 10;
+        format!("spec has {bytes} bytes as JSON: the maximum is {MAX_SPEC_BYTES} ({kib} KiB)")
+    }
+
+    fn is_over_limit(&self) -> bool {
+        self.bytes > MAX_SPEC_BYTES || self.depth > MAX_SPEC_DEPTH
+    }
+}
+
+/// Wraps `client` so that responses with the operator's custom resources are filtered.
+#[must_use]
+pub fn with_spec_filter(client: &Client) -> Client {
+    let inner = client.clone();
+    let filtered = move |request: Request<Body>| {
+        let inner = inner.clone();
+        async move {
+            let mut filter =
+                request.uri().path().starts_with(API_GROUP_PATH).then(SpecFilter::default);
+            let response = inner.send(request).await?;
+            Ok::<_, kube::Error>(response.map(move |body| {
+                body.map_frame(move |frame| match &mut filter {
+                    Some(filter) => frame.map_data(|chunk| filter.filter_chunk(&chunk)),
+                    None => frame,
+                })
+            }))
+        }
+    };
+    Client::new(tower::service_fn(filtered), client.default_namespace())
+}
+
+/// The JSON keys that lead to a spec or to `managedFields`. The root and array elements count as `Other`.
+#[derive(Clone, Copy, Default)]
+enum Key {
+    Items,
+    Object,
+    Metadata,
+    ManagedFields,
+    Spec,
+    #[default]
+    Other,
+}
+
+impl Key {
+    fn from_name(name: &[u8]) -> Self {
+        match name {
+            b"items" => Self::Items,
+            b"object" => Self::Object,
+            b"metadata" => Self::Metadata,
+            b"managedFields" => Self::ManagedFields,
+            b"spec" => Self::Spec,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Tracks whether the current byte is part of a JSON string, and keeps the start of the latest string.
+#[derive(Default)]
+struct StringScanner {
+    is_open: bool,
+    is_escaped: bool,
+    start: Vec<u8>,
+}
+
+impl StringScanner {
+    /// Longer than every key that the filter looks for.
+    const KEPT_BYTES: usize = 16;
+
+    /// Returns whether `byte` belongs to a string, including its quotes.
+    fn scan(&mut self, byte: u8) -> bool {
+        if !self.is_open {
+            self.is_open = byte == b'"';
+            if self.is_open {
+                self.start.clear();
+            }
+            return self.is_open;
+        }
+        self.is_open = self.is_escaped || byte != b'"';
+        self.is_escaped = !self.is_escaped && byte == b'\\';
+        if self.is_open && self.start.len() < Self::KEPT_BYTES {
+            self.start.push(byte);
+        }
+        true
+    }
+
+    fn has_just_read_encryption_setting(&self) -> bool {
+        let text = &self.start;
+        !self.is_open && (text.starts_with(b"age1") || text.eq_ignore_ascii_case(b"encryption"))
+    }
+}
+
+/// A value that is held back until its end, when the filter knows whether it is within the limits.
+#[derive(Default)]
+struct HeldValue {
+    is_spec: bool,
+    text: Vec<u8>,
+    depth: usize,
+    measured: OverLimitSpec,
+}
+
+impl HeldValue {
+    fn push(&mut self, byte: u8, is_in_string: bool) {
+        match byte {
+            b'{' | b'[' if !is_in_string => self.depth += 1,
+            b'}' | b']' if !is_in_string => self.depth = self.depth.saturating_sub(1),
+            _ => {}
+        }
+        self.measured.bytes += 1;
+        self.measured.depth = self.measured.depth.max(self.depth);
+        if self.is_spec && !self.measured.is_over_limit() {
+            self.text.push(byte);
+        }
+    }
+
+    fn into_output(self) -> Vec<u8> {
+        match (self.is_spec, self.measured.is_over_limit()) {
+            (false, _) => b"[]".to_vec(),
+            (true, true) => json!({OVER_LIMIT_FIELD: self.measured}).to_string().into_bytes(),
+            (true, false) => self.text,
+        }
+    }
+}
+
+/// Filters one response: an object, a list, or a stream of watch events.
+#[derive(Default)]
+struct SpecFilter {
+    strings: StringScanner,
+    /// For each open object or array, the key under which it appears.
+    path: Vec<Key>,
+    /// The key of the value that is being read.
+    key: Key,
+    held: Option<HeldValue>,
+}
+
+impl SpecFilter {
+    fn filter_chunk(&mut self, chunk: &[u8]) -> Bytes {
+        let mut output = Vec::with_capacity(chunk.len());
+        for &byte in chunk {
+            let is_in_string = self.strings.scan(byte);
+            let ends_value = !is_in_string && matches!(byte, b',' | b'}');
+            if let Some(held) = self.held.take_if(|held| ends_value && held.depth == 0) {
+                output.extend(held.into_output());
+            }
+            if let Some(held) = &mut self.held {
+                held.push(byte, is_in_string);
+                held.measured.mentions_encryption |=
+                    is_in_string && self.strings.has_just_read_encryption_setting();
+                continue;
+            }
+            output.push(byte);
+            if !is_in_string {
+                self.follow_structure(byte);
+            }
+        }
+        output.into()
+    }
+
+    fn follow_structure(&mut self, byte: u8) {
+        match byte {
+            b'{' | b'[' => self.path.push(std::mem::take(&mut self.key)),
+            b'}' | b']' => {
+                self.path.pop();
+                self.key = Key::Other;
+            }
+            b':' => {
+                self.key = Key::from_name(&self.strings.start);
+                let is_spec = matches!(self.key, Key::Spec);
+                self.held = self
+                    .is_at_filtered_value()
+                    .then(|| HeldValue { is_spec, ..HeldValue::default() });
+            }
+            _ => {}
+        }
+    }
+
+    fn is_at_filtered_value(&self) -> bool {
+        let within_resource = match self.path.as_slice() {
+            [_, Key::Items, _, rest @ ..] | [_, Key::Object, rest @ ..] | [_, rest @ ..] => rest,
+            [] => return false,
+        };
+        matches!(
+            (within_resource, self.key),
+            ([], Key::Spec) | ([Key::Metadata], Key::ManagedFields)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn filter_in_chunks(text: &str, chunk_size: usize) -> String {
+        let mut filter = SpecFilter::default();
+        let chunks = text.as_bytes().chunks(chunk_size);
+        String::from_utf8(chunks.flat_map(|it| filter.filter_chunk(it)).collect()).unwrap()
+    }
+
+    fn filtered_spec(spec: &str) -> Value {
+        let text = filter_in_chunks(&format!(r#"{{"spec":{spec},"status":{{}}}}"#), 4096);
+        serde_json::from_str::<Value>(&text).unwrap()["spec"].take()
+    }
+
+    fn nested(depth: usize) -> String {
+        format!("{}1{}", r#"{"a":"#.repeat(depth), "}".repeat(depth))
+    }
+
+    #[test]
+    fn objects_within_the_limits_pass_unchanged_wherever_a_chunk_ends() {
+        let metadata = json!({"annotations": {"spec": "\\\"spec\":{[", "managedFields": "}"}});
+        let object = json!({"metadata": metadata, "spec": {"a": ["},\\", {"spec": 1}]}});
+        let event = json!({"type": "ADDED", "object": object});
+        let text = format!(
+            "{object}{:#}{event}\n{event}\nnot JSON }}",
+            json!({"items": [object, object]})
+        );
+        for chunk_size in 1..40 {
+            assert_eq!(filter_in_chunks(&text, chunk_size), text);
+        }
+    }
+
+    #[test]
+    fn a_deep_object_is_replaced_in_a_list_and_in_a_watch_event() {
+        let deep = nested(5000);
+        let bad =
+            format!(r#"{{"metadata":{{"managedFields":[{deep}],"name":"a"}},"spec":{deep}}}"#);
+        let list = format!(r#"{{"items":[{bad},{{"spec":{{"size":3}}}}]}}"#);
+        let list: Value = serde_json::from_str(&filter_in_chunks(&list, 7)).unwrap();
+        let event = format!(r#"{{"type":"ADDED","object":{bad}}}"#);
+        let event: Value = serde_json::from_str(&filter_in_chunks(&event, 7)).unwrap();
+        assert_eq!(list["items"][1], json!({"spec": {"size": 3}}));
+        for object in [&list["items"][0], &event["object"]] {
+            assert_eq!(object["metadata"], json!({"managedFields": [], "name": "a"}));
+            let message = OverLimitSpec::from_spec(&object["spec"]).unwrap().message();
+            assert_eq!(message, "spec is nested 5000 levels deep: the maximum is 64");
+        }
+    }
+
+    #[test]
+    fn the_limits_are_exact() {
+        let is_replaced = |spec: String| OverLimitSpec::from_spec(&filtered_spec(&spec)).is_some();
+        let of_size = |bytes: usize| format!(r#"{{"a":"{}"}}"#, "x".repeat(bytes - 8));
+        assert!(!is_replaced(of_size(MAX_SPEC_BYTES)) && is_replaced(of_size(MAX_SPEC_BYTES + 1)));
+        assert!(!is_replaced(nested(MAX_SPEC_DEPTH)) && is_replaced(nested(MAX_SPEC_DEPTH + 1)));
+    }
+
+    #[test]
+    fn a_request_for_encryption_survives_the_replacement() {
+        let mentions = |backup: &str| {
+            let spec = filtered_spec(&format!(r#"{{"a":{},"backup":{backup}}}"#, nested(100)));
+            OverLimitSpec::from_spec(&spec).unwrap().mentions_encryption
+        };
+        assert!(mentions(r#"{"encryption":{}}"#) && mentions(r#"{"encrypt":"age1abc"}"#));
+        assert!(!mentions(r#"{"schedule":"@daily"}"#));
+    }
+}

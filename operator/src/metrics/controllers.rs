@@ -1,0 +1,105 @@
+//! The state of the work queues and watch caches. There is one set of each per watched namespace.
+//!
+//! Invariants: a queue or cache counts only while its handle exists, so nothing remains after leadership is lost.
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use prometheus_client::{
+    collector::Collector,
+    encoding::{DescriptorEncoder, EncodeMetric},
+    metrics::{MetricType, gauge::ConstGauge},
+};
+use tokio::time::Instant;
+
+/// The number of clusters that wait for a reconcile slot, and since when the first has been waiting.
+#[derive(Debug, Default)]
+pub(crate) struct QueueGauges(Mutex<(usize, Option<Instant>)>);
+
+impl QueueGauges {
+    pub(crate) fn set_backlog(&self, depth: usize, oldest: Option<Instant>) {
+        *lock(&self.0) = (depth, oldest);
+    }
+}
+
+/// Whether a watch cache is still waiting for its list of objects.
+#[derive(Debug)]
+pub(crate) struct CacheSyncState {
+    resource: String,
+    is_pending: AtomicBool,
+}
+
+impl CacheSyncState {
+    pub(crate) fn set_pending(&self, is_pending: bool) {
+        self.is_pending.store(is_pending, Ordering::Relaxed);
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ControllerCollector {
+    queues: Mutex<Vec<Weak<QueueGauges>>>,
+    caches: Mutex<Vec<Weak<CacheSyncState>>>,
+}
+
+impl ControllerCollector {
+    pub(super) fn add_queue(&self) -> Arc<QueueGauges> {
+        register(&self.queues, QueueGauges::default())
+    }
+
+    pub(super) fn add_cache(&self, resource: String) -> Arc<CacheSyncState> {
+        register(&self.caches, CacheSyncState { resource, is_pending: AtomicBool::new(true) })
+    }
+
+    pub(super) fn unsynced_caches(&self) -> BTreeSet<String> {
+        let caches = live_handles(&self.caches).into_iter();
+        let pending = caches.filter(|it| it.is_pending.load(Ordering::Relaxed));
+        pending.map(|it| it.resource.clone()).collect()
+    }
+}
+
+impl Collector for ControllerCollector {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let backlogs: Vec<_> = live_handles(&self.queues).iter().map(|it| *lock(&it.0)).collect();
+        let depth: usize = backlogs.iter().map(|(depth, _)| depth).sum();
+        let oldest = backlogs.iter().filter_map(|(_, oldest)| *oldest).min();
+        let gauges = [
+            ("queue_depth", "Clusters that are due and wait for a reconcile slot", depth as f64),
+            (
+                "queue_oldest_wait_seconds",
+                "Longest time that a cluster has been waiting for a reconcile slot",
+                oldest.map_or(0.0, |since| since.elapsed().as_secs_f64()),
+            ),
+            (
+                "unsynced_caches",
+                "Number of resource kinds whose list the operator is waiting for",
+                self.unsynced_caches().len() as f64,
+            ),
+        ];
+        for (name, help, value) in gauges {
+            let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            ConstGauge::new(value).encode(metric)?;
+        }
+        Ok(())
+    }
+}
+
+fn register<T>(handles: &Mutex<Vec<Weak<T>>>, value: T) -> Arc<T> {
+    let (value, mut handles) = (Arc::new(value), lock(handles));
+    handles.retain(|it| it.strong_count() > 0);
+    handles.push(Arc::downgrade(&value));
+    value
+}
+
+fn live_handles<T>(handles: &Mutex<Vec<Weak<T>>>) -> Vec<Arc<T>> {
+    lock(handles).iter().filter_map(Weak::upgrade).collect()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

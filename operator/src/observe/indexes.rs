@@ -1,0 +1,111 @@
+//! Finds a cluster's PVCs and EtcdUsers without scanning the objects of other clusters.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{ResourceExt, runtime::reflector::Lookup};
+
+use super::{CompressedObject, ObjectCaches};
+use crate::{
+    api::{EtcdUser, MAX_USERS_PER_CLUSTER},
+    cluster::identity::ClusterIdentity,
+    k8s::indexed_store::IndexedStore,
+};
+
+pub(crate) type ClaimIndex = IndexedStore<CompressedObject<PersistentVolumeClaim>>;
+
+/// Indexes of [`ObjectCaches`], by namespace and cluster name.
+#[derive(Clone)]
+pub(crate) struct ClusterIndexes {
+    pub(crate) claims: ClaimIndex,
+    pub(crate) users: IndexedStore<EtcdUser>,
+}
+
+/// The EtcdUsers that refer to one cluster, each list sorted by name.
+pub(crate) struct ClusterUsers {
+    pub(crate) accepted: Vec<Arc<EtcdUser>>,
+    /// The users beyond [`MAX_USERS_PER_CLUSTER`]. They get neither a certificate nor access.
+    pub(crate) over_limit: Vec<Arc<EtcdUser>>,
+}
+
+impl ClusterIndexes {
+    /// Indexes the current content of `caches`, for a caller that has no watches.
+    pub(crate) fn from_current_objects(caches: &ObjectCaches) -> Self {
+        Self {
+            claims: IndexedStore::from_current_objects(&caches.claims, cluster_of_claim),
+            users: IndexedStore::from_current_objects(&caches.users, cluster_of_user),
+        }
+    }
+
+    /// Returns the cluster's EtcdUsers that are within the limit. `None` until the cache has synced.
+    pub(crate) fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
+        self.cluster_users(&identity.namespace, &identity.name).map(|users| users.accepted)
+    }
+
+    /// Returns the EtcdUsers that refer to the cluster `name`. `None` until the cache has synced.
+    pub(crate) fn cluster_users(&self, namespace: &str, name: &str) -> Option<ClusterUsers> {
+        self.users.store.wait_until_ready().now_or_never()?.ok()?;
+        let mut users = self.users.objects_in_group(namespace, name);
+        users.retain(|user| user.metadata.deletion_timestamp.is_none());
+        Some(apply_user_limit(users, name))
+    }
+}
+
+/// Accepts the oldest users. A user that already has access always keeps it, also in a cluster that had more users
+/// before the operator had a limit.
+fn apply_user_limit(mut users: Vec<Arc<EtcdUser>>, cluster: &str) -> ClusterUsers {
+    if users.len() <= MAX_USERS_PER_CLUSTER {
+        return ClusterUsers { accepted: users, over_limit: Vec::new() };
+    }
+    let has_access = |user: &EtcdUser| {
+        user.status.as_ref().is_some_and(|it| it.cluster.as_deref() == Some(cluster))
+    };
+    users.sort_by_key(|user| (!has_access(user), user.creation_timestamp()));
+    let with_access = users.partition_point(|user| has_access(user));
+    let mut over_limit = users.split_off(with_access.max(MAX_USERS_PER_CLUSTER));
+    for list in [&mut users, &mut over_limit] {
+        list.sort_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
+    }
+    ClusterUsers { accepted: users, over_limit }
+}
+
+/// Returns the cluster name in a PVC name of the form `data-UID-CLUSTER-ORDINAL`, or an empty string.
+pub(crate) fn cluster_of_claim(claim: &CompressedObject<PersistentVolumeClaim>) -> String {
+    let name = Lookup::name(claim).unwrap_or_default();
+    let member = name.strip_prefix("data-").and_then(|it| it.split_once('-'));
+    let cluster = member.and_then(|(_, member)| member.rsplit_once('-'));
+    cluster.map(|(cluster, _)| cluster.to_owned()).unwrap_or_default()
+}
+
+pub(crate) fn cluster_of_user(user: &EtcdUser) -> String {
+    user.spec.cluster_ref.name.clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn user(name: &str, created: &str, cluster_in_status: Option<&str>) -> Arc<EtcdUser> {
+        let user = json!({
+            "metadata": {"name": name, "creationTimestamp": created},
+            "spec": {"clusterRef": "demo"}, "status": {"cluster": cluster_in_status},
+        });
+        Arc::new(serde_json::from_value(user).unwrap())
+    }
+
+    #[test]
+    fn only_the_newest_users_without_access_are_over_the_limit() {
+        let (old, new) = ("2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z");
+        let over_limit = |users| -> Vec<String> {
+            apply_user_limit(users, "demo").over_limit.iter().map(|it| it.name_any()).collect()
+        };
+        let full = |status| vec![user("z", old, status); MAX_USERS_PER_CLUSTER];
+        assert_eq!(over_limit(full(None)), [""; 0]);
+        assert_eq!(over_limit([vec![user("a", new, None)], full(None)].concat()), ["a"]);
+        let extra = vec![user("a", new, Some("demo")), user("b", old, Some("other"))];
+        assert_eq!(over_limit([extra, full(Some("demo"))].concat()), ["b"]);
+    }
+}
