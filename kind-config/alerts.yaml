@@ -146,3 +146,11 @@ spec:
             runbook_url: docs/runbooks/by-alert.md#the-operator-is-not-reconciling
             summary: 'a watch cache of etcd operator pod {{ $labels.pod }} has not synced for 10 minutes'
             description: 'The operator log and /readyz name the resource that cannot be listed.'
+        - alert: EtcdOperatorClustersUnmanaged
+          expr: etcd_operator_unmanaged_clusters > 0
+          for: 10m
+          labels: {severity: critical}
+          annotations:
+            runbook_url: docs/runbooks/by-alert.md#no-operator-manages-a-cluster
+            summary: 'etcd operator pod {{ $labels.pod }} reports clusters that it cannot claim, or that no shard has claimed'
+            description: 'An unmanaged cluster gets no repairs, certificate renewals or backups. Check status.shardLease of the EtcdClusters.'

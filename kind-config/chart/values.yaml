@@ -21,7 +21,7 @@ namespaced: false
 watchNamespaces: []
 
 # Restricted mode rejects privileged pod fields, externalIPs, and any ServiceAccounts, issuers and join targets that are
-# not listed here. See docs/operator/multi-tenancy.md.
+# not listed here. The first two lists have no effect without it. See docs/operator/multi-tenancy.md.
 restricted: false
 allowedServiceAccounts: [] # NAME or NAMESPACE/NAME
 allowedIssuers: [] # NAME, KIND/NAME or Issuer/*
@@ -35,9 +35,9 @@ rolloutMaxFailures: 1
 # How many scheduled backups run at once.
 maxConcurrentBackups: 64
 
-# Divides the clusters among several Deployments, by label selectors in kubectl's syntax. Every cluster must match exactly
-# one shard: [{name: a, clusterSelector: "shard=a"}, {name: b, clusterSelector: "shard!=a", namespaceSelector: ""}]
-# Before you remove the last shard, read docs/operator/multi-tenancy.md.
+# Divides the clusters among several Deployments, by label selectors in kubectl's syntax. A cluster that no shard selects
+# is not managed: see docs/operator/multi-tenancy.md.
+# Example: [{name: a, clusterSelector: "shard!=b"}, {name: b, clusterSelector: "shard=b", namespaceSelector: ""}]
 shards: []
 
 # DNS domain of the Kubernetes cluster. Detected automatically if empty.

@@ -254,19 +254,21 @@ fn each_shard_has_its_own_deployment_and_disruption_budget() {
 }
 
 #[test]
-fn shards_get_all_leases_and_namespaces_only_with_a_namespace_selector() {
+fn all_leases_are_granted_but_namespaces_only_with_a_namespace_selector() {
     let all_leases = json!({
-        "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "update"],
+        "apiGroups": ["coordination.k8s.io"], "resources": ["leases"],
+        "verbs": ["create", "get", "update"],
     });
     for helm in helm_binaries() {
-        for (shards, has_all_leases, has_namespaces) in [
-            (json!([]), false, false),
-            (json!([{"name": "a", "clusterSelector": "a"}]), true, false),
-            (json!([{"name": "a", "namespaceSelector": "a"}, {"name": "b"}]), true, true),
+        for (shards, has_namespaces) in [
+            (json!([]), false),
+            (json!([{"name": "a", "clusterSelector": "a"}]), false),
+            (json!([{"name": "a", "namespaceSelector": "a"}, {"name": "b"}]), true),
         ] {
             let chart = render_chart(&helm, &json!({"shards": shards})).expect("it renders");
             let rules = chart["Role/etcd-operator-leader-election"]["rules"].as_array();
-            assert_eq!(rules.expect("rules").contains(&all_leases), has_all_leases, "{shards}");
+            // Also without shards, so that a rollback can take over their clusters.
+            assert!(rules.expect("rules").contains(&all_leases), "{shards}");
             for kind in ["ClusterRole", "ClusterRoleBinding"] {
                 let name = format!("{kind}/etcd-operator-namespaces-{NAMESPACE}");
                 assert_eq!(chart.contains_key(&name), has_namespaces, "{shards}");

@@ -116,17 +116,8 @@ metadata:
   labels: {app.kubernetes.io/name: etcd-operator}
 rules:
   - apiGroups: [coordination.k8s.io]
-    resources: [leases]
-    verbs: [create] # create cannot be restricted by resourceNames
-  - apiGroups: [coordination.k8s.io]
-    resources: [leases]
-    resourceNames: [etcd-operator]
-    verbs: [get, update]
-{{- if .Values.shards }}
-  - apiGroups: [coordination.k8s.io]
     resources: [leases] # all of them: taking over the clusters of a removed shard needs that shard's Lease
-    verbs: [get, update]
-{{- end }}
+    verbs: [create, get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

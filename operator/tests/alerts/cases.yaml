@@ -78,6 +78,18 @@ tests:
           - {labels: '{alertname="EtcdOperatorCacheNotSynced", pod="stuck"}', value: 1}
           - {labels: '{alertname="EtcdOperatorQueueBacklog", pod="stuck"}', value: 1}
 
+  - name: a cluster that stays unmanaged alerts, but a move between shards does not
+    interval: 1m
+    input_series:
+      - {series: 'etcd_operator_leading', values: 1x60}
+      - {series: 'etcd_operator_unmanaged_clusters{pod="stuck"}', values: 1x60}
+      - {series: 'etcd_operator_unmanaged_clusters{pod="moving"}', values: 5x8 0x52}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname, pod) (ALERTS{alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{labels: '{alertname="EtcdOperatorClustersUnmanaged", pod="stuck"}', value: 1}]
+
   - name: a backup is missing, a certificate expires, a database fills up, an upgrade hangs
     interval: 1m
     input_series:
