@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
+use clap::{ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use futures::{FutureExt, future::pending};
 use kube::client::ClientBuilder;
 use operator::{
@@ -92,8 +92,8 @@ struct RunFlags {
     /// Pull policy for the agent image: Always, IfNotPresent or Never. Defaults to Kubernetes' default.
     #[arg(long, env = "AGENT_PULL_POLICY")]
     agent_pull_policy: Option<String>,
-    /// Namespace of the operator's pods, from which NetworkPolicies admit the operator. Defaults to the namespace of the
-    /// pod's ServiceAccount, otherwise to that of the Lease.
+    /// Namespace in which the operator runs. The clusters' NetworkPolicies admit operator pods only from it. Defaults to
+    /// the namespace of the pod's ServiceAccount, otherwise to that of the Lease.
     #[arg(long, env = "POD_NAMESPACE")]
     pod_namespace: Option<String>,
     /// Log output format.
@@ -128,7 +128,7 @@ enum LogFormat {
 
 fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
-    match Cli::parse().command {
+    match parse_command_line().command {
         Command::Crd { name } => print_crds(name.as_deref()),
         Command::Agent(agent) => {
             start_logging(LogFormat::Text);
@@ -152,6 +152,16 @@ fn main() -> ExitCode {
             }
         },
     }
+}
+
+/// Parses the command line. For `run`, an empty environment variable counts as unset, as templated manifests expect.
+fn parse_command_line() -> Cli {
+    let is_empty = |name: &std::ffi::OsStr| std::env::var_os(name).is_some_and(|it| it.is_empty());
+    let ignore_empty =
+        |flag: clap::Arg| if flag.get_env().is_some_and(is_empty) { flag.env(None) } else { flag };
+    let matches =
+        Cli::command().mut_subcommand("run", |run| run.mut_args(ignore_empty)).get_matches();
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 fn print_crds(name: Option<&str>) -> ExitCode {

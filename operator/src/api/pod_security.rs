@@ -117,6 +117,19 @@ impl PodTemplate {
             let path = "spec.podTemplate.securityContext";
             check_rules(&context, path, &SECURITY_CONTEXT_RULES, reject);
         }
+        // Such a pod would preempt the members of other tenants.
+        let classes = self
+            .priority_class_name
+            .as_deref()
+            .into_iter()
+            .chain(self.spec.get("priorityClassName").and_then(Value::as_str));
+        for class in classes.filter(|it| it.starts_with("system-")) {
+            reject(
+                "spec.podTemplate.priorityClassName",
+                &format!("is {class:?}"),
+                "choose a class that is not reserved for the system",
+            );
+        }
         check_rules(&self.spec, path, &POD_RULES, reject);
         check_security_context(&self.spec, path, reject);
         for (path, container) in self.all_containers() {

@@ -136,8 +136,10 @@ impl TenantPolicy {
     fn lists_issuer(&self, issuer: &IssuerReference) -> bool {
         self.allowed_issuers.iter().any(|entry| match entry.split_once('/') {
             // In another API group, a kind of the same name may be cluster-scoped.
-            Some((kind, "*")) => kind == issuer.kind && issuer.group == CERT_MANAGER_GROUP,
-            Some((kind, name)) => kind == issuer.kind && name == issuer.name,
+            Some((kind, "*")) => {
+                kind.eq_ignore_ascii_case(&issuer.kind) && issuer.group == CERT_MANAGER_GROUP
+            }
+            Some((kind, name)) => kind.eq_ignore_ascii_case(&issuer.kind) && name == issuer.name,
             None => *entry == issuer.name,
         })
     }
@@ -198,6 +200,10 @@ mod tests {
         let external = json!({"name": "a", "kind": "Issuer", "group": "example.org"});
         for (spec, field) in [
             (json!({"PodTemplate": {"Spec": {"hostPID": true}}}), "podTemplate.spec.hostPID"),
+            (
+                pod(json!({"priorityClassName": "system-node-critical"})),
+                "podTemplate.priorityClassName",
+            ),
             (
                 pod(json!({"securityContext": {"runAsUser": 0}})),
                 "podTemplate.securityContext.runAsUser",

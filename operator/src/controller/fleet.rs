@@ -13,7 +13,7 @@ use crate::{
     backup::{Schedule, due_backup},
     execute::ActionOutcome,
     memory::RestartedMember,
-    observe::Observed,
+    observe::{Observed, PodView},
     plan::{
         Action, BackupReason, Plan, RestartReason, Task, is_rolling_restart, must_defer_maintenance,
     },
@@ -23,6 +23,13 @@ use crate::{
 /// Scheduled backups are spread over this much time per cluster, up to `MAX_BACKUP_SPREAD`.
 const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
+
+/// The longest time between a member's last answer and the creation of its next pod in a rolling restart.
+const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_secs(60);
+
+fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
+    observed.pods.get(&member.ordinal).is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready)
+}
 
 /// A restart of a healthy member for the new operator release, which is about to be requested.
 pub(super) struct PlannedRestart {
@@ -47,21 +54,44 @@ impl ReconcileRound<'_> {
         let now = self.context.backend.clock.now();
         let needs_slot =
             is_outdated && !is_exempt && !must_defer_maintenance(desired, observed, now);
-        match rollout.restarted_member(&key) {
-            Some(member) if !is_exempt && self.is_awaited(&member, observed) => {}
-            _ if !needs_slot => rollout.release(&key),
-            Some(_) => rollout.set_restarted_member(&key, None),
-            None => {}
+        let restarted = rollout.restarted_member(&key).filter(|_| !is_exempt);
+        match restarted {
+            Some(member) if has_recovered(&member, observed) => {
+                rollout.record_recovery(&key, needs_slot)
+            }
+            Some(member) if self.should_run(member.ordinal) => {}
+            None if needs_slot => {
+                if let Some((member, restarted)) = self.find_earlier_restart(observed) {
+                    let downtime = now.duration_since(restarted).try_into().unwrap_or_default();
+                    rollout.adopt_restart(&key, member, downtime);
+                }
+            }
+            _ => rollout.release(&key),
         }
         needs_slot
     }
 
-    /// Whether a restarted member should be running, and is not healthy in its new pod yet.
-    fn is_awaited(&self, member: &RestartedMember, observed: &Observed) -> bool {
-        let name = self.desired.identity.member_name(member.ordinal);
-        let pod = observed.pods.get(&member.ordinal);
-        let has_recovered = pod.is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready);
-        !has_recovered && member.ordinal < self.desired.size && !self.desired.fenced.contains(&name)
+    fn should_run(&self, ordinal: u32) -> bool {
+        ordinal < self.desired.size
+            && !self.desired.fenced.contains(&self.desired.identity.member_name(ordinal))
+    }
+
+    /// Finds a member that an earlier leader restarted and that has not come back, and when. Such a member has the new pod template,
+    /// and last answered just before its pod was created. A member that was already broken last answered long before.
+    fn find_earlier_restart(&self, observed: &Observed) -> Option<(RestartedMember, Timestamp)> {
+        let is_down_since_restart = |ordinal: u32, pod: &PodView| {
+            let name = self.desired.identity.member_name(ordinal);
+            let member = observed.status.members.iter().find(|it| it.name == name)?;
+            let gap = pod.created?.duration_since(member.last_seen.as_ref()?.0);
+            Some(gap.abs() <= MAX_RESTART_GAP)
+        };
+        let (ordinal, pod) = observed.pods.iter().find(|(ordinal, pod)| {
+            pod.template.as_ref() == Some(&self.desired.template_hash)
+                && !pod.ready
+                && self.should_run(**ordinal)
+                && is_down_since_restart(**ordinal, pod) == Some(true)
+        })?;
+        Some((RestartedMember { ordinal: *ordinal, old_pod_uid: String::new() }, pod.created?))
     }
 
     /// Takes a rollout slot if `plan` restarts a healthy member. Call it right after checking that a slot is free.
@@ -86,11 +116,14 @@ impl ReconcileRound<'_> {
     }
 
     /// Removes a scheduled backup from `plan` until its start time has come and a slot is free. The backup stays due.
-    pub(super) fn defer_scheduled_backup(&self, plan: &mut Plan) {
-        let (key, now) = (self.desired.identity.key(), self.context.backend.clock.now());
+    pub(super) fn defer_scheduled_backup(&self, plan: &mut Plan, observed: &Observed) {
+        let (context, key) = (self.context, self.desired.identity.key());
+        // Without a healthy member, the backup only waits, and would keep a slot from clusters that can use it.
+        let needs_slot = observed.status.members.iter().any(|it| it.healthy);
         plan.tasks.retain(|task| match task {
             Task::BackUp { why: BackupReason::Schedule(time), .. } => {
-                self.backup_start_time(*time) <= now && self.context.backup_slots.try_take(&key)
+                self.backup_start_time(*time) <= context.backend.clock.now()
+                    && (!needs_slot || context.backup_slots.request(&key, &context.queue))
             }
             _ => true,
         });

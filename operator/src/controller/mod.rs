@@ -6,6 +6,7 @@
 //!   changed something is immediately followed by another.
 //! - An operator that loses its Lease drops its reconciles and caches at once. It starts afresh if it leads again.
 
+mod backup_slots;
 mod backups;
 mod certificates;
 mod desired_state;
@@ -42,9 +43,10 @@ use crate::{
     backend::{Backend, BoxFuture},
     cluster::identity::DEFAULT_DOMAIN,
     k8s::{lease_guard::LeaseGuard, spec_filter::with_spec_filter, timeout::with_body_timeouts},
-    memory::{BackupSlots, FleetRollout, RolloutLimits},
+    memory::{FleetRollout, RolloutLimits},
     metrics::{Metrics, OperatorState},
 };
+use backup_slots::BackupSlots;
 use leader_election::{LeaderElectionConfig, LeaderElector};
 
 pub use crate::compat::controller::*;

@@ -163,6 +163,8 @@ impl ReconcileRound<'_> {
             observer.add_uncached_state(objects).await.map_err(ReconcileFailed::Objects)?;
         if let Some(RestoreView { source, .. }) = &mut objects.observed.restore
             && let Ok(found) = source
+            // A cluster that ran with this store before restricted mode was turned on must stay restorable.
+            && self.cluster.spec.backup.as_ref().is_none_or(|it| it.store != found.store)
             && let Err(why) = context
                 .options
                 .policy

@@ -139,7 +139,7 @@ async fn report_invalid_spec(
     Ok(match invalid {
         InvalidSpec::CertificateAwaited(_) => Requeue::After(CERTIFICATE_POLL_INTERVAL),
         InvalidSpec::Certificates(_) | InvalidSpec::PausedWithoutCertificates(_) => {
-            Requeue::After(context.idle_interval())
+            Requeue::After(context.idle_interval(&cluster.namespace().unwrap_or_default()))
         }
         _ => Requeue::OnChange,
     })

@@ -25,6 +25,9 @@ const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
+/// The shortest wait for a scheduled backup, in case the wall clock is slightly behind the timer.
+const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
+
 /// The delay to which a cluster backs off while none of its members answers. Each attempt holds a slot for seconds.
 const MAX_UNREACHABLE_DELAY: Duration = Duration::from_secs(60);
 
@@ -102,14 +105,24 @@ impl ReconcileRound<'_> {
 
     /// Returns the longest time until the next reconcile, if no watch event comes first.
     fn longest_delay(&self, observed: &Observed) -> Duration {
-        let (shortest, idle) = (self.context.options.look_every, self.context.idle_interval());
+        let (shortest, idle) = (
+            self.context.options.look_every,
+            self.context.idle_interval(&self.desired.identity.namespace),
+        );
         if observed.drill.is_some() {
             // Progress of the drill's cluster causes no event for this one.
             return shortest;
         }
-        let longest = if is_unreachable(observed) { idle.max(MAX_UNREACHABLE_DELAY) } else { idle };
-        let backup = (longest > shortest).then(|| self.time_until_scheduled_backup(observed));
-        backup.flatten().map_or(longest, |left| left.clamp(shortest, longest))
+        let longest = if is_unreachable(observed) {
+            idle.max(MAX_UNREACHABLE_DELAY)
+        } else if observed.reports.values().any(Result::is_err) {
+            // A repair may be waiting for a timeout, however large the fleet is.
+            shortest
+        } else {
+            idle
+        };
+        let backup = self.time_until_scheduled_backup(observed);
+        backup.map_or(longest, |left| left.max(MIN_BACKUP_START_DELAY).min(longest))
     }
 
     /// Whether to delay reporting a quorum loss because a leader election may be in progress. The delay lasts at least

@@ -87,7 +87,7 @@ impl ReconcileRound<'_> {
             observed.release_waits = context.memory.rollout.wait_reason(&desired.identity.key());
         }
         let mut plan = plan(desired, observed, context.backend.clock.now());
-        self.defer_scheduled_backup(&mut plan);
+        self.defer_scheduled_backup(&mut plan, observed);
         debug!(
             cluster = desired.identity.name,
             rule = plan.rule,

@@ -18,7 +18,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::{
-    Options, ReconcileFailed, backups,
+    Options, ReconcileFailed,
+    backup_slots::BackupSlots,
+    backups,
     queue::{Requeue, WorkQueue},
     reconcile::reconcile_cluster,
     shard::{Shard, reconcile_ownership, take_over_clusters},
@@ -33,7 +35,8 @@ use crate::{
     cluster::identity::ClusterKey,
     error::error_chain_to_string,
     k8s::lease_guard::LeaseGuard,
-    memory::{BackupSlots, FleetRollout, ReconcileMemory, cluster_key},
+    memory::{FleetRollout, ReconcileMemory, cluster_key},
+    metrics::QueueGauges,
     observe::{CachesClosed, CachesSynced, ClusterIndexes, ConnectionPool, ObjectCaches},
     resources::FIELD_MANAGER,
 };
@@ -73,6 +76,7 @@ pub(super) struct ReconcileContext {
     pub(super) indexes: ClusterIndexes,
     pub(super) secrets: SecretVersions,
     pub(super) queue: WorkQueue,
+    pub(super) gauges: Arc<QueueGauges>,
     pub(super) shard: Arc<Shard>,
     pub(super) backup_slots: BackupSlots,
     pub(super) connections: ConnectionPool,
@@ -95,6 +99,7 @@ impl ReconcileContext {
             indexes: watches.indexes.clone(),
             secrets: watches.secrets.clone(),
             queue: watches.queue.clone(),
+            gauges: options.metrics.add_queue(),
             shard: Shard::new(&options, watches.clusters.clone(), watches.namespaces.clone()),
             backup_slots: term.backup_slots.clone(),
             connections: ConnectionPool::default(),
@@ -105,9 +110,9 @@ impl ReconcileContext {
         }
     }
 
-    /// Returns the time between two reconciles of a cluster in which nothing changes.
-    pub(super) fn idle_interval(&self) -> Duration {
-        let seconds = self.queue.cluster_count() as f64 / IDLE_CHECKS_PER_SECOND;
+    /// Returns the time between two reconciles of a cluster in `namespace` in which nothing changes.
+    pub(super) fn idle_interval(&self, namespace: &str) -> Duration {
+        let seconds = self.queue.load_seen_by(namespace) as f64 / IDLE_CHECKS_PER_SECOND;
         let needed = Duration::from_secs_f64(seconds).min(MAX_IDLE_INTERVAL);
         if needed <= self.options.look_every {
             return self.options.look_every;
@@ -118,6 +123,7 @@ impl ReconcileContext {
 
     pub(super) fn forget_cluster(&self, cluster: &ClusterKey) {
         self.memory.forget_cluster(cluster);
+        self.backup_slots.release(cluster);
         self.options.metrics.forget_cluster(cluster);
     }
 
@@ -154,7 +160,7 @@ pub(super) async fn run_in_namespace<F>(
 {
     let backup_watches =
         watch_backups(&term.backend.kube, &options, &watches, term.backup_slots.clone());
-    let (filled, gauges) = (wait_until_synced(&watches), options.metrics.add_queue());
+    let filled = wait_until_synced(&watches);
     let context = Arc::new(ReconcileContext::new(term, options, &watches));
     let for_backups = context.backup_context(&backup_watches, filled.clone());
     info!("watching EtcdClusters");
@@ -163,7 +169,7 @@ pub(super) async fn run_in_namespace<F>(
             biased;
             () = shutdown.clone() => {}
             Ok(()) = filled => {
-                context.queue.run(&gauges, |key| reconcile(key, &context), shutdown.clone()).await;
+                context.queue.run(&context.gauges, |key| reconcile(key, &context), shutdown.clone()).await;
             }
         }
     };
@@ -198,8 +204,7 @@ async fn reconcile(key: ClusterKey, context: &ReconcileContext) -> Requeue {
     let Some(cluster) = context.shard.cached_cluster(&key) else {
         return clean_up_missing_cluster(&key, context).await;
     };
-    let result =
-        timeout(RECONCILE_TIMEOUT, reconcile_if_managed(&cluster, context).boxed()).await;
+    let result = timeout(RECONCILE_TIMEOUT, reconcile_if_managed(&cluster, context).boxed()).await;
     match result.unwrap_or(Err(ReconcileFailed::TimedOut(RECONCILE_TIMEOUT))) {
         Ok(requeue) => requeue,
         Err(failed) => {
@@ -226,13 +231,14 @@ async fn reconcile_if_managed(
 async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) -> Requeue {
     context.forget_cluster(key);
     context.shard.forget_release(key);
+    context.gauges.set_unmanaged(key, false);
     let Err(failed) = report_orphaned_users(context, key).await else { return Requeue::OnChange };
     let ((namespace, cluster), error) = (key, error_chain_to_string(&failed));
     warn!(
         namespace,
         cluster, error, "failed to reconcile the EtcdUsers of a missing cluster, retrying"
     );
-    Requeue::After(context.idle_interval())
+    Requeue::After(context.idle_interval(namespace))
 }
 
 /// Requeues a failed reconcile with a delay that grows with consecutive failures.
@@ -241,10 +247,14 @@ fn requeue_after_error(
     failed: &ReconcileFailed,
     context: &ReconcileContext,
 ) -> Requeue {
-    let class = failed.metric_label();
-    let delay = context.memory.next_backoff_delay(cluster, class.clone(), context.idle_interval());
+    let (class, (namespace, name)) = (failed.metric_label(), cluster_key(cluster));
+    let delay = context.memory.next_backoff_delay(
+        cluster,
+        class.clone(),
+        context.idle_interval(&namespace),
+    );
     let delay = delay.max(MIN_RETRY_DELAY);
-    let ((namespace, name), error) = (cluster_key(cluster), error_chain_to_string(failed));
+    let error = error_chain_to_string(failed);
     if context.options.metrics.record_reconcile_failure(cluster, &class) {
         warn!(namespace, cluster = name, class, error, "reconcile failed, retrying");
     } else {

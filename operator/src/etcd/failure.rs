@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use tonic::Code;
 
+use crate::error::abbreviate;
+
 /// User-facing message for calls that etcd rejects because authentication is enabled.
 pub const LOGIN_REQUIRED_MESSAGE: &str =
     "etcd authentication is enabled, and the operator has no credentials";
@@ -73,7 +75,7 @@ impl EtcdCallError {
     }
 
     fn from_grpc_status(status: &tonic::Status, deadline: Duration) -> Self {
-        let message = status.message();
+        let message = abbreviate(status.message(), super::MAX_ERROR_CHARS);
         let has = |text: &str| message.contains(text);
         let rejections = [
             ("unhealthy cluster", Self::UnhealthyCluster),
@@ -95,9 +97,12 @@ impl EtcdCallError {
         } else if is_undecided || status.code() == Code::DeadlineExceeded {
             Self::Undecided(deadline)
         } else if status.code() == Code::Unavailable && !has("etcdserver") {
-            Self::Unreachable(status.clone().into())
+            let is_short = message == status.message();
+            let status =
+                if is_short { status.clone() } else { tonic::Status::unavailable(message) };
+            Self::Unreachable(status.into())
         } else {
-            Self::Refused { code: status.code(), message: message.to_owned() }
+            Self::Refused { code: status.code(), message }
         }
     }
 

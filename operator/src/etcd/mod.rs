@@ -7,6 +7,7 @@ mod access;
 pub mod exit_cause;
 mod failure;
 
+use crate::error::abbreviate;
 use std::{future::Future, time::Duration};
 
 use etcd_client::{
@@ -190,9 +191,14 @@ impl MemberClient {
             raft_index: status.raft_index(),
             applied_index: status.raft_applied_index(),
             learner: status.is_learner(),
-            version: status.version().to_owned(),
+            version: abbreviate(status.version(), MAX_VERSION_CHARS),
             db_size: status.db_size(),
-            errors: status.errors().to_vec(),
+            errors: status
+                .errors()
+                .iter()
+                .take(MAX_STATUS_ERRORS)
+                .map(|it| abbreviate(it, MAX_ERROR_CHARS))
+                .collect(),
         };
         let downgrade = status.downgrade_info().filter(|it| it.enabled());
         let database = DatabaseStatus {
@@ -380,8 +386,11 @@ async fn call_with_timeout<T>(
     }
 }
 
-/// Limits on a member list. A tenant can point `spec.bootstrap.join` at any server. The operator dials the URLs in its
-/// list, and copies them into the status.
+/// Limits on what a member reports. A tenant can point `spec.bootstrap.join` at any server. The operator dials the URLs in
+/// its member list, and copies its answers into the status.
+const MAX_VERSION_CHARS: usize = 64;
+const MAX_STATUS_ERRORS: usize = 32;
+const MAX_ERROR_CHARS: usize = 512;
 const MAX_LISTED_MEMBERS: usize = 32;
 const MAX_URLS_PER_MEMBER: usize = 16;
 const MAX_MEMBER_TEXT_BYTES: usize = 4096;

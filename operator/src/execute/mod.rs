@@ -37,9 +37,11 @@ pub use crate::compat::execute::*;
 use crate::{
     api::{DesiredStateVersion, EtcdCluster},
     backend::Backend,
+    etcd::Member,
     etcd::MemberClient,
     k8s::{lease_guard::LeaseGuard, object::NamespacedResource},
     memory::ReconcileMemory,
+    observe::MemberEndpoint,
     observe::{ConnectionPool, Observed},
     plan::{Action, Plan},
     validate::Desired,
@@ -206,7 +208,8 @@ impl Executor<'_> {
         let live = self.read_live_cluster().await?;
         live.iter().for_each(|live| self.memory.record_live_cluster(live));
         let version = DesiredStateVersion::from_cluster;
-        Ok(live.is_some_and(|live| version(&live) == version(self.cluster)))
+        let is_same_shard = |live: &EtcdCluster| live.shard_lease() == self.cluster.shard_lease();
+        Ok(live.is_some_and(|live| version(&live) == version(self.cluster) && is_same_shard(&live)))
     }
 
     /// Connects to a voter that can perform `action`, preferring the leader, which saves forwarding the request. For a
@@ -225,7 +228,13 @@ impl Executor<'_> {
         let voters = observed.responding_voter_endpoints().into_iter();
         for (endpoint, _) in voters.filter(|(_, report)| is_eligible(report.member_id)) {
             match self.connections.connect(self.backend.etcd.as_ref(), endpoint).await {
-                Ok(client) => return Ok(client),
+                Ok(client)
+                    if matches!(endpoint, MemberEndpoint::Pod(_))
+                        || has_observed_members(&client, observed).await =>
+                {
+                    return Ok(client);
+                }
+                Ok(_) => last = "an external member reports a different member list".to_owned(),
                 Err(why) => last = why,
             }
         }
@@ -235,4 +244,14 @@ impl Executor<'_> {
     pub(crate) fn namespaced_api<K: NamespacedResource>(&self) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), &self.desired.identity.namespace)
     }
+}
+
+/// Whether `member` lists the members for which the action was planned. An external member's URL may lead to another
+/// cluster, for which the operator has checked neither the quorum nor its owner's consent.
+async fn has_observed_members(member: &MemberClient, observed: &Observed) -> bool {
+    let peers = |members: &[Member]| -> BTreeMap<u64, Vec<String>> {
+        members.iter().map(|it| (it.id, it.peer_urls.clone())).collect()
+    };
+    let listed = member.local_member_list().await;
+    listed.is_ok_and(|it| observed.membership.members().map(peers) == Some(peers(&it)))
 }

@@ -3,10 +3,11 @@
 //! Without a limit, a starting operator would send requests for every cluster at once, and the client would open and
 //! keep a connection for each. Time spent in the queue counts towards the request timeout.
 //!
-//! Invariants: watches and Lease requests bypass the limit.
+//! Invariants: watches and Lease requests bypass the limit. One namespace cannot take all permits.
 
 use std::{
-    sync::Arc,
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
 };
 
@@ -17,14 +18,35 @@ use tower::{BoxError, Layer, Service};
 
 /// The maximum number of API requests in flight. A response takes milliseconds, so this allows thousands per second.
 const MAX_CONCURRENT_REQUESTS: usize = 32;
+const MAX_REQUESTS_PER_NAMESPACE: usize = MAX_CONCURRENT_REQUESTS / 2;
+
+#[derive(Debug)]
+struct Permits {
+    all: Semaphore,
+    /// The permits of each namespace with a request in progress.
+    by_namespace: Mutex<BTreeMap<String, Arc<Semaphore>>>,
+}
+
+impl Permits {
+    fn of_namespace(&self, uri: &Uri) -> Option<Arc<Semaphore>> {
+        let namespace = uri.path().split('/').skip_while(|it| *it != "namespaces").nth(1)?;
+        let mut known = self.by_namespace.lock().unwrap_or_else(PoisonError::into_inner);
+        known.retain(|_, permits| Arc::strong_count(permits) > 1);
+        let new = || Arc::new(Semaphore::new(MAX_REQUESTS_PER_NAMESPACE));
+        Some(Arc::clone(known.entry(namespace.to_owned()).or_insert_with(new)))
+    }
+}
 
 /// Tower layer that queues API requests while 32 others are in flight.
 #[derive(Clone, Debug)]
-pub struct ConcurrencyLimitLayer(Arc<Semaphore>);
+pub struct ConcurrencyLimitLayer(Arc<Permits>);
 
 impl Default for ConcurrencyLimitLayer {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)))
+        Self(Arc::new(Permits {
+            all: Semaphore::new(MAX_CONCURRENT_REQUESTS),
+            by_namespace: Mutex::default(),
+        }))
     }
 }
 
@@ -32,7 +54,7 @@ impl Default for ConcurrencyLimitLayer {
 #[derive(Clone, Debug)]
 pub struct ConcurrencyLimit<S> {
     service: S,
-    permits: Arc<Semaphore>,
+    permits: Arc<Permits>,
 }
 
 impl<S> Layer<S> for ConcurrencyLimitLayer {
@@ -60,13 +82,15 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let waits = !is_watch(request.uri()) && !is_lease_request(request.uri());
         let permits = waits.then(|| Arc::clone(&self.permits));
+        let share = permits.as_ref().and_then(|it| it.of_namespace(request.uri()));
         // The request is not sent until its future is polled.
         let response = self.service.call(request);
         let limited = async move {
-            let _permit = match &permits {
-                Some(permits) => Some(permits.acquire().await?),
-                None => None,
-            };
+            let mut held = Vec::new();
+            for semaphore in share.as_deref().into_iter().chain(permits.as_ref().map(|it| &it.all))
+            {
+                held.push(semaphore.acquire().await?);
+            }
             response.await.map_err(Into::into)
         };
         limited.boxed()
@@ -121,5 +145,21 @@ mod tests {
         assert!(all.await.expect("answers").iter().all(Result::is_ok));
         let peak = counters.1.load(SeqCst);
         assert_eq!(peak, MAX_CONCURRENT_REQUESTS + 1, "the limit plus the Lease");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_namespace_does_not_delay_another_one() {
+        let server = service_fn(|_: Request<()>| async {
+            sleep(Duration::from_secs(1)).await;
+            Ok::<_, Infallible>(())
+        });
+        let service = ConcurrencyLimitLayer::default().layer(server);
+        let send = |namespace: &str| {
+            let request = Request::get(format!("/api/v1/namespaces/{namespace}/pods")).body(());
+            service.clone().oneshot(request.expect("a request"))
+        };
+        let _busy = tokio::spawn(join_all((0..200).map(|_| send("busy"))));
+        sleep(Duration::from_millis(1)).await;
+        assert!(timeout(Duration::from_millis(1100), send("quiet")).await.is_ok());
     }
 }

@@ -21,7 +21,9 @@ where
     if is_possible_name(name) { api.get_opt(name).await } else { Ok(None) }
 }
 
-pub(crate) fn is_possible_name(name: &str) -> bool {
+/// Whether `name` has only the characters of a DNS name, so that it is safe in a request path.
+#[must_use]
+pub fn is_possible_name(name: &str) -> bool {
     name.len() <= MAX_NAME_LENGTH
         && name.starts_with(|it: char| it.is_ascii_alphanumeric())
         && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-' || it == '.')

@@ -20,6 +20,9 @@ pub const MAX_SPEC_BYTES: usize = 240 << 10;
 /// The maximum nesting of objects and arrays in a spec, counting the spec itself. The deepest valid field is at 15.
 pub const MAX_SPEC_DEPTH: usize = 64;
 
+/// The maximum number of fields and array items in a spec, at all levels. Once parsed, each takes up to 300 bytes.
+pub const MAX_SPEC_VALUES: usize = 5000;
+
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
 /// The only field of a replaced spec. Its value is an [`OverLimitSpec`].
 const OVER_LIMIT_FIELD: &str = "etcd.etcd.io/over-limit";
@@ -29,6 +32,7 @@ const OVER_LIMIT_FIELD: &str = "etcd.etcd.io/over-limit";
 pub(crate) struct OverLimitSpec {
     bytes: usize,
     depth: usize,
+    values: usize,
     /// Whether the spec seems to ask for encrypted backups.
     pub(crate) mentions_encryption: bool,
 }
@@ -40,16 +44,19 @@ impl OverLimitSpec {
     }
 
     pub(crate) fn message(&self) -> String {
-        let Self { bytes, depth, .. } = self;
+        let Self { bytes, depth, values, .. } = self;
         if *depth > MAX_SPEC_DEPTH {
             return format!("spec is nested {depth} levels deep: the maximum is {MAX_SPEC_DEPTH}");
+        }
+        if *bytes <= MAX_SPEC_BYTES {
+            return format!("spec has {values} JSON values: the maximum is {MAX_SPEC_VALUES}");
         }
         let kib = MAX_SPEC_BYTES >> 10;
         format!("spec has {bytes} bytes as JSON: the maximum is {MAX_SPEC_BYTES} ({kib} KiB)")
     }
 
     fn is_over_limit(&self) -> bool {
-        self.bytes > MAX_SPEC_BYTES || self.depth > MAX_SPEC_DEPTH
+        self.bytes > MAX_SPEC_BYTES || self.depth > MAX_SPEC_DEPTH || self.values > MAX_SPEC_VALUES
     }
 }
 
@@ -150,6 +157,8 @@ impl HeldValue {
             b'}' | b']' if !is_in_string => self.depth = self.depth.saturating_sub(1),
             _ => {}
         }
+        // Each value in an object or array follows either the opening bracket or a comma.
+        self.measured.values += usize::from(!is_in_string && matches!(byte, b'{' | b'[' | b','));
         self.measured.bytes += 1;
         self.measured.depth = self.measured.depth.max(self.depth);
         if self.is_spec && !self.measured.is_over_limit() {
@@ -286,6 +295,10 @@ mod tests {
         let of_size = |bytes: usize| format!(r#"{{"a":"{}"}}"#, "x".repeat(bytes - 8));
         assert!(!is_replaced(of_size(MAX_SPEC_BYTES)) && is_replaced(of_size(MAX_SPEC_BYTES + 1)));
         assert!(!is_replaced(nested(MAX_SPEC_DEPTH)) && is_replaced(nested(MAX_SPEC_DEPTH + 1)));
+        let of_values = |count: usize| json!({"a": vec![1; count - 1]}).to_string();
+        assert!(
+            !is_replaced(of_values(MAX_SPEC_VALUES)) && is_replaced(of_values(MAX_SPEC_VALUES + 1))
+        );
     }
 
     #[test]

@@ -1,19 +1,24 @@
 //! The flags of `operator run` for an operator that many teams share: restrictions, shards and fleet-wide limits.
 
-use std::num::NonZeroUsize;
+use std::net::IpAddr;
 
 use clap::{ArgAction, Args, builder::BoolishValueParser};
 use kube::core::Selector;
 use operator::{
-    Options, api::TenantPolicy, controller::ShardSelectors, k8s::label_selector::parse_selector,
-    memory::RolloutLimits, resources::FIELD_MANAGER,
+    Options,
+    api::TenantPolicy,
+    controller::ShardSelectors,
+    k8s::{label_selector::parse_selector, lookup::is_possible_name},
+    memory::RolloutLimits,
+    resources::FIELD_MANAGER,
 };
+use tracing::{info, warn};
 
 #[derive(Args)]
 #[command(next_help_heading = "Multi-tenancy")]
 pub(crate) struct TenancyFlags {
-    /// Reject specs with privileged pod fields, externalIPs, or ServiceAccounts, issuers and join targets that are not
-    /// listed.
+    /// Reject privileged pod fields and externalIPs, and any ServiceAccount, issuer or join target that the --allowed-*
+    /// flags do not list.
     #[arg(
         long,
         env = "RESTRICTED",
@@ -26,34 +31,35 @@ pub(crate) struct TenancyFlags {
     restricted: bool,
     /// ServiceAccounts other than `default` that specs may use in restricted mode, as NAME or NAMESPACE/NAME, separated
     /// by commas.
-    #[arg(long, env = "ALLOWED_SERVICE_ACCOUNTS", value_delimiter = ',')]
+    #[arg(long, env = "ALLOWED_SERVICE_ACCOUNTS", value_delimiter = ',', value_parser = parse_account)]
     allowed_service_accounts: Vec<String>,
     /// cert-manager issuers that specs may use in restricted mode, as NAME, KIND/NAME or Issuer/*, separated by commas.
-    #[arg(long, env = "ALLOWED_ISSUERS", value_delimiter = ',')]
+    #[arg(long, env = "ALLOWED_ISSUERS", value_delimiter = ',', value_parser = parse_issuer)]
     allowed_issuers: Vec<String>,
     /// Hosts outside its own namespace that a cluster may join, as HOST or *.SUFFIX, separated by commas. Without this
     /// flag and --restricted, any host is allowed.
-    #[arg(long, env = "ALLOWED_JOIN_TARGETS", value_delimiter = ',')]
+    #[arg(long, env = "ALLOWED_JOIN_TARGETS", value_delimiter = ',', value_parser = parse_join_target)]
     allowed_join_targets: Vec<String>,
     /// Run as the shard with this name, which manages only the clusters that its selectors match. Its Lease is
     /// etcd-operator-NAME.
     #[arg(long, env = "SHARD", value_parser = parse_shard_name)]
     shard: Option<String>,
-    /// Label selector for the EtcdClusters of this shard, such as `shard=a`.
+    /// Label selector for the EtcdClusters of this shard, such as `shard=a`. Needs --shard.
     #[arg(long, env = "CLUSTER_SELECTOR", requires = "shard", value_parser = parse_selector)]
     cluster_selector: Option<Selector>,
-    /// Label selector for the namespaces of this shard.
+    /// Label selector for the namespaces whose clusters this shard manages. Needs --shard.
     #[arg(long, env = "NAMESPACE_SELECTOR", requires = "shard", value_parser = parse_selector)]
     namespace_selector: Option<Selector>,
     /// Number of clusters that may restart members at the same time after an operator upgrade. Defaults to 4.
-    #[arg(long, env = "ROLLOUT_WIDTH")]
-    rollout_width: Option<NonZeroUsize>,
-    /// Number of clusters whose restarted member stays down before that rollout halts. Defaults to 1.
-    #[arg(long, env = "ROLLOUT_MAX_FAILURES")]
-    rollout_max_failures: Option<NonZeroUsize>,
+    #[arg(long, env = "ROLLOUT_WIDTH", value_parser = parse_count)]
+    rollout_width: Option<usize>,
+    /// Halt that rollout when this many clusters have a restarted member that is not ready after five minutes. Defaults
+    /// to 1.
+    #[arg(long, env = "ROLLOUT_MAX_FAILURES", value_parser = parse_count)]
+    rollout_max_failures: Option<usize>,
     /// Number of scheduled backups that may run at the same time. One namespace gets at most a quarter. Defaults to 64.
-    #[arg(long, env = "MAX_CONCURRENT_BACKUPS")]
-    max_concurrent_backups: Option<NonZeroUsize>,
+    #[arg(long, env = "MAX_CONCURRENT_BACKUPS", value_parser = parse_count)]
+    max_concurrent_backups: Option<usize>,
 }
 
 impl TenancyFlags {
@@ -67,41 +73,106 @@ impl TenancyFlags {
 
     /// Returns the default options, with these flags applied.
     pub(crate) fn into_options(self) -> Options {
+        let has_lists =
+            !(self.allowed_issuers.is_empty() && self.allowed_service_accounts.is_empty());
+        if has_lists && !self.restricted {
+            warn!(
+                "--allowed-issuers and --allowed-service-accounts have no effect without --restricted"
+            );
+        }
+        if self.restricted || self.is_sharded() {
+            let selectors = [&self.cluster_selector, &self.namespace_selector];
+            let [clusters, namespaces] = selectors.map(|it| it.as_ref().map(Selector::to_string));
+            info!(
+                restricted = self.restricted,
+                shard = self.shard,
+                clusters,
+                namespaces,
+                "multi-tenancy settings"
+            );
+        }
         let defaults = Options::default();
-        let or_default = |flag: Option<NonZeroUsize>, default| flag.map_or(default, usize::from);
         Options {
             policy: TenantPolicy {
                 restricted: self.restricted,
-                allowed_service_accounts: trim_entries(&self.allowed_service_accounts),
-                allowed_issuers: trim_entries(&self.allowed_issuers),
-                allowed_join_targets: trim_entries(&self.allowed_join_targets),
+                allowed_service_accounts: without_empty_entries(self.allowed_service_accounts),
+                allowed_issuers: without_empty_entries(self.allowed_issuers),
+                allowed_join_targets: without_empty_entries(self.allowed_join_targets),
             },
             shard: self.shard.map(|_| ShardSelectors {
                 clusters: self.cluster_selector.unwrap_or_default(),
                 namespaces: self.namespace_selector.filter(|it| !it.selects_all()),
             }),
             rollout: RolloutLimits {
-                width: or_default(self.rollout_width, defaults.rollout.width),
-                max_failures: or_default(self.rollout_max_failures, defaults.rollout.max_failures),
+                width: self.rollout_width.unwrap_or(defaults.rollout.width),
+                max_failures: self.rollout_max_failures.unwrap_or(defaults.rollout.max_failures),
             },
-            max_concurrent_backups: or_default(
-                self.max_concurrent_backups,
-                defaults.max_concurrent_backups,
-            ),
+            max_concurrent_backups: self
+                .max_concurrent_backups
+                .unwrap_or(defaults.max_concurrent_backups),
             ..defaults
         }
     }
 }
 
-fn trim_entries(entries: &[String]) -> Vec<String> {
-    entries.iter().map(|it| it.trim().to_owned()).filter(|it| !it.is_empty()).collect()
+fn without_empty_entries(entries: Vec<String>) -> Vec<String> {
+    entries.into_iter().filter(|it| !it.is_empty()).collect()
+}
+
+fn parse_count(text: &str) -> Result<usize, &'static str> {
+    text.trim().parse().ok().filter(|it| *it > 0).ok_or("write a whole number, 1 or more")
+}
+
+/// Trims a list entry and checks it. An empty entry, as after a trailing comma, is dropped later.
+fn parse_entry(
+    text: &str,
+    is_valid: fn(&str) -> bool,
+    hint: &'static str,
+) -> Result<String, &'static str> {
+    Some(text.trim()).filter(|it| it.is_empty() || is_valid(it)).map(str::to_owned).ok_or(hint)
+}
+
+fn parse_account(text: &str) -> Result<String, &'static str> {
+    parse_entry(text, |it| it.splitn(2, '/').all(is_possible_name), "write NAME or NAMESPACE/NAME")
+}
+
+fn parse_issuer(text: &str) -> Result<String, &'static str> {
+    let is_valid =
+        |it: &str| it.strip_suffix("/*").unwrap_or(it).splitn(2, '/').all(is_possible_name);
+    parse_entry(text, is_valid, "write NAME, KIND/NAME or Issuer/*")
+}
+
+fn parse_join_target(text: &str) -> Result<String, &'static str> {
+    let is_valid = |it: &str| {
+        it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || is_possible_name(it.strip_prefix("*.").unwrap_or(it))
+    };
+    parse_entry(text, is_valid, "write HOST or *.SUFFIX, without a scheme, port or prefix length")
 }
 
 fn parse_shard_name(text: &str) -> Result<String, &'static str> {
     let name = text.trim();
     let is_allowed = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
-    let is_valid =
-        (1..=40).contains(&name.len()) && name.chars().all(is_allowed) && !name.ends_with('-');
-    let why = "use at most 40 lower-case letters, digits and `-`, and do not end with `-`";
+    let is_valid = (1..=40).contains(&name.len())
+        && name.chars().all(is_allowed)
+        && name.trim_matches('-') == name;
+    let why = "use at most 40 lower-case letters, digits and `-`, with no `-` at either end";
     is_valid.then(|| name.to_owned()).ok_or(why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_entry_that_could_never_match_is_rejected() {
+        for valid in [" *.legacy.svc", "fd00::1", "10.0.0.1", ""] {
+            assert_eq!(parse_join_target(valid).as_deref(), Ok(valid.trim()));
+        }
+        assert!(
+            ["*", "http://old:2379", "10.0.0.0/8"].iter().all(|it| parse_join_target(it).is_err())
+        );
+        assert!(parse_account("team-a/etcd").is_ok() && parse_account("team-a/*").is_err());
+        assert!(parse_issuer("Issuer/*").is_ok() && parse_issuer("*").is_err());
+    }
 }

@@ -2,11 +2,15 @@
 //!
 //! Invariants: a cluster takes a slot only when the operator restarts one of its healthy members, so a cluster that is
 //! already broken, fenced or blocked holds up no other. The rollout halts only if such a member does not come back,
-//! because the new release's pod template may then be broken. Only the operator's log names the clusters involved.
+//! because the new release's pod template may then be broken. Once the template has worked for some member, one
+//! namespace's failures halt only that namespace. Only the operator's log names the clusters involved.
 
 use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -47,16 +51,24 @@ struct RolloutSlot {
     restarted: Option<RestartedMember>,
     /// When the slot was taken, or when `restarted` last changed.
     since: Instant,
+    /// How long the member had already been down when an earlier leader's restart was recognized.
+    earlier_downtime: Duration,
     is_logged: bool,
 }
 
 impl RolloutSlot {
     fn new(restarted: Option<RestartedMember>) -> Self {
-        Self { restarted, since: Instant::now(), is_logged: false }
+        Self {
+            restarted,
+            since: Instant::now(),
+            earlier_downtime: Duration::ZERO,
+            is_logged: false,
+        }
     }
 
     fn has_failed(&self) -> bool {
-        self.restarted.is_some() && self.since.elapsed() >= FAILED_RESTART_TIMEOUT
+        self.restarted.is_some()
+            && self.earlier_downtime + self.since.elapsed() >= FAILED_RESTART_TIMEOUT
     }
 }
 
@@ -65,20 +77,23 @@ impl RolloutSlot {
 pub(crate) struct FleetRollout {
     limits: RolloutLimits,
     slots: Arc<Mutex<BTreeMap<ClusterKey, RolloutSlot>>>,
+    /// Whether any member has recovered from its restart.
+    has_succeeded: Arc<AtomicBool>,
 }
 
 impl FleetRollout {
     pub(crate) fn new(limits: RolloutLimits) -> Self {
-        Self { limits, slots: Arc::default() }
+        Self { limits, slots: Arc::default(), has_succeeded: Arc::default() }
     }
 
     /// Returns why the cluster may not restart a member now, or `None` if it has a slot or could take one.
     pub(crate) fn wait_reason(&self, cluster: &ClusterKey) -> Option<String> {
         let mut slots = self.lock();
         slots.retain(|_, it| it.restarted.is_some() || it.since.elapsed() < IDLE_SLOT_TIMEOUT);
-        let mut failures = 0;
+        let (mut failures, mut namespaces) = (0, BTreeSet::new());
         for ((namespace, cluster), slot) in slots.iter_mut().filter(|(_, it)| it.has_failed()) {
             failures += 1;
+            namespaces.insert(namespace.clone());
             if !std::mem::replace(&mut slot.is_logged, true) {
                 warn!(
                     namespace,
@@ -87,9 +102,12 @@ impl FleetRollout {
                 );
             }
         }
+        let is_affected = namespaces.len() > 1
+            || namespaces.contains(&cluster.0)
+            || !self.has_succeeded.load(Ordering::Relaxed);
         let why = if slots.contains_key(cluster) {
             return None;
-        } else if failures >= self.limits.max_failures {
+        } else if is_affected && failures >= self.limits.max_failures {
             "a cluster that was updated earlier is not healthy yet; the operator's log names it"
         } else if slots.len() - failures >= self.limits.width {
             "other clusters are being updated first"
@@ -113,6 +131,23 @@ impl FleetRollout {
         member: Option<RestartedMember>,
     ) {
         self.lock().insert(cluster.clone(), RolloutSlot::new(member));
+    }
+
+    /// Records a restart by an earlier leader, after which `member` has been down for `downtime`.
+    pub(crate) fn adopt_restart(
+        &self,
+        cluster: &ClusterKey,
+        member: RestartedMember,
+        downtime: Duration,
+    ) {
+        let slot = RolloutSlot { earlier_downtime: downtime, ..RolloutSlot::new(Some(member)) };
+        self.lock().insert(cluster.clone(), slot);
+    }
+
+    /// Records that the cluster's restarted member is healthy. The cluster keeps its slot if it `has_more` to restart.
+    pub(crate) fn record_recovery(&self, cluster: &ClusterKey, has_more: bool) {
+        self.has_succeeded.store(true, Ordering::Relaxed);
+        if has_more { self.set_restarted_member(cluster, None) } else { self.release(cluster) }
     }
 
     pub(crate) fn restarted_member(&self, cluster: &ClusterKey) -> Option<RestartedMember> {
@@ -210,5 +245,21 @@ mod tests {
         assert!(why.contains("not healthy") && !why.contains("tenant"), "{why}");
         rollout.release(&key("tenant-a"));
         assert_eq!(rollout.wait_reason(&key("c")), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_success_one_namespace_halts_only_itself() {
+        let rollout = FleetRollout::default();
+        let other = |name: &str| (name.to_owned(), "a".to_owned());
+        restart(&rollout, "a");
+        rollout.record_recovery(&key("a"), false);
+        restart(&rollout, "b");
+        advance(FAILED_RESTART_TIMEOUT).await;
+        assert!(
+            rollout.wait_reason(&key("c")).is_some() && rollout.wait_reason(&other("x")).is_none()
+        );
+        rollout.set_restarted_member(&other("x"), rollout.restarted_member(&key("b")));
+        advance(FAILED_RESTART_TIMEOUT).await;
+        assert!(rollout.wait_reason(&other("y")).is_some(), "two namespaces have failed");
     }
 }

@@ -12,11 +12,9 @@
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
-//! | [`backup_slots`] | which clusters are running a scheduled backup |
 
 mod applied;
 mod backoff;
-mod backup_slots;
 mod certificates;
 mod compaction;
 mod corruption;
@@ -25,7 +23,6 @@ mod rejected_write;
 mod status;
 mod users;
 
-pub(crate) use backup_slots::BackupSlots;
 pub use corruption::CorruptionVerdict;
 pub use fleet_rollout::RolloutLimits;
 pub(crate) use fleet_rollout::{FleetRollout, RestartedMember};

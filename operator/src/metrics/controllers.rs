@@ -18,13 +18,25 @@ use prometheus_client::{
 };
 use tokio::time::Instant;
 
-/// The number of clusters that wait for a reconcile slot, and since when the first has been waiting.
+use crate::cluster::identity::ClusterKey;
+
+/// The gauges of one work queue.
 #[derive(Debug, Default)]
-pub(crate) struct QueueGauges(Mutex<(usize, Option<Instant>)>);
+pub(crate) struct QueueGauges {
+    /// The number of clusters that wait for a reconcile slot, and since when the first has been waiting.
+    backlog: Mutex<(usize, Option<Instant>)>,
+    unmanaged: Mutex<BTreeSet<ClusterKey>>,
+}
 
 impl QueueGauges {
     pub(crate) fn set_backlog(&self, depth: usize, oldest: Option<Instant>) {
-        *lock(&self.0) = (depth, oldest);
+        *lock(&self.backlog) = (depth, oldest);
+    }
+
+    /// Records whether `cluster` is waiting for a shard. Returns whether that has changed.
+    pub(crate) fn set_unmanaged(&self, cluster: &ClusterKey, is_unmanaged: bool) -> bool {
+        let mut unmanaged = lock(&self.unmanaged);
+        if is_unmanaged { unmanaged.insert(cluster.clone()) } else { unmanaged.remove(cluster) }
     }
 }
 
@@ -65,7 +77,9 @@ impl ControllerCollector {
 
 impl Collector for ControllerCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let backlogs: Vec<_> = live_handles(&self.queues).iter().map(|it| *lock(&it.0)).collect();
+        let queues = live_handles(&self.queues);
+        let backlogs: Vec<_> = queues.iter().map(|it| *lock(&it.backlog)).collect();
+        let unmanaged: usize = queues.iter().map(|it| lock(&it.unmanaged).len()).sum();
         let depth: usize = backlogs.iter().map(|(depth, _)| depth).sum();
         let oldest = backlogs.iter().filter_map(|(_, oldest)| *oldest).min();
         let gauges = [
@@ -79,6 +93,11 @@ impl Collector for ControllerCollector {
                 "unsynced_caches",
                 "Number of resource kinds whose list the operator is waiting for",
                 self.unsynced_caches().len() as f64,
+            ),
+            (
+                "unmanaged_clusters",
+                "Clusters that this operator cannot claim, or that no shard has claimed",
+                unmanaged as f64,
             ),
         ];
         for (name, help, value) in gauges {

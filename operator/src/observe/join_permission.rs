@@ -30,7 +30,8 @@ use crate::{
 enum JoinDenied {
     #[error(
         "it belongs to an EtcdCluster in another namespace, whose owner must approve the join: \
-         `kubectl annotate etcdcluster {target} --overwrite {ALLOW_JOIN_ANNOTATION}={joiner}`"
+         `kubectl annotate etcdcluster {target} {ALLOW_JOIN_ANNOTATION}={joiner}` (if that annotation \
+         exists, append `,{joiner}` to its value)"
     )]
     NoConsent { target: String, joiner: String },
     #[error(
@@ -41,11 +42,16 @@ enum JoinDenied {
     #[error("the operator failed to check whether it belongs to another namespace, and will retry")]
     Unchecked,
     #[error(
-        "the operator joins only clusters whose endpoints and peer URLs have the form \
-         SERVICE.{namespace}.svc. Ask the operator's administrator to add other hosts to \
+        "the operator does not allow the endpoint {endpoint}. For a Service in this namespace, write \
+         SERVICE.{namespace}.svc. Otherwise ask the operator's administrator to add the host to \
          --allowed-join-targets"
     )]
-    NotAllowed { namespace: String },
+    EndpointNotAllowed { endpoint: String, namespace: String },
+    #[error(
+        "the operator does not allow the peer URL of one of its members. Ask the operator's \
+         administrator to add the hosts from `etcdctl member list` to --allowed-join-targets"
+    )]
+    PeerNotAllowed,
 }
 
 /// Observes the members like [`observe_etcd_members`], and blocks a join that is not permitted.
@@ -60,8 +66,13 @@ pub(crate) async fn observe_permitted_members(
     let mut check = JoinCheck { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
     // An endpoint that is not allowed is not even dialled.
     let denied = observed.others.host.take_if(|host| {
-        let allowed = check.check_hosts(host.endpoints.iter());
-        allowed.map_err(|why| host.found = Err(why.to_string())).is_err()
+        let Some(endpoint) = host.endpoints.iter().find(|url| !check.is_url_allowed(url)).cloned()
+        else {
+            return false;
+        };
+        let namespace = identity.namespace.clone();
+        host.found = Err(JoinDenied::EndpointNotAllowed { endpoint, namespace }.to_string());
+        true
     });
     let mut observed =
         observe_etcd_members(identity, observed, backend.etcd.as_ref(), connections).await;
@@ -79,7 +90,12 @@ pub(crate) async fn observe_permitted_members(
     {
         // The status already records the join, but no member has been added yet, or none is left.
         observed.others.dismissed.clear();
-        observed.join_denied = (desired.size > 0).then(|| why.to_string());
+        if desired.size > 0 {
+            // The status must not show the members of the other namespace.
+            observed.others.answers.clear();
+            observed.membership = Membership::Unknown { why: why.to_string() };
+            observed.join_denied = Some(why.to_string());
+        }
     }
     observed.others.host = observed.others.host.or(denied);
     observed
@@ -96,7 +112,9 @@ struct JoinCheck<'a> {
 impl JoinCheck<'_> {
     async fn check_target(&self, members: &[Member]) -> Result<(), JoinDenied> {
         let peer_urls = || members.iter().flat_map(|it| &it.peer_urls);
-        self.check_hosts(peer_urls())?;
+        if !peer_urls().all(|url| self.is_url_allowed(url)) {
+            return Err(JoinDenied::PeerNotAllowed);
+        }
         let hosts = peer_urls().filter_map(|url| host_of(url));
         let owners = hosts.filter_map(|host| Some((owner_of_member_host(&host)?, host)));
         let owners: BTreeMap<ClusterKey, String> = owners.collect();
@@ -106,7 +124,7 @@ impl JoinCheck<'_> {
                 Ok(Some(cluster)) => self.check_consent(&cluster)?,
                 Ok(None) => {}
                 Err(kube::Error::Api(answer)) if answer.code == 403 => {
-                    if !self.policy.lists_join_target(host) {
+                    if !self.is_host_listed(host) {
                         return Err(JoinDenied::Forbidden);
                     }
                 }
@@ -132,22 +150,23 @@ impl JoinCheck<'_> {
         Err(JoinDenied::NoConsent { target, joiner })
     }
 
-    /// Checks `urls` against the operator's limit on join targets, if it has one.
-    fn check_hosts<'a>(
-        &self,
-        mut urls: impl Iterator<Item = &'a String>,
-    ) -> Result<(), JoinDenied> {
-        let ClusterIdentity { namespace, domain, .. } = self.identity;
+    /// Whether `url` is within the operator's limit on join targets, if it has one.
+    fn is_url_allowed(&self, url: &str) -> bool {
         let is_allowed = |host: String| {
-            let service = host.strip_suffix(&format!(".{domain}")).unwrap_or(&host);
-            service.ends_with(&format!(".{namespace}.svc")) || self.policy.lists_join_target(&host)
+            self.without_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))
+                || self.is_host_listed(&host)
         };
-        if !self.policy.limits_join_targets()
-            || urls.all(|url| host_of(url).is_some_and(is_allowed))
-        {
-            return Ok(());
-        }
-        Err(JoinDenied::NotAllowed { namespace: namespace.clone() })
+        !self.policy.limits_join_targets() || host_of(url).is_some_and(is_allowed)
+    }
+
+    fn is_host_listed(&self, host: &str) -> bool {
+        self.policy.lists_join_target(host)
+            || self.policy.lists_join_target(self.without_domain(host))
+    }
+
+    fn without_domain<'a>(&self, host: &'a str) -> &'a str {
+        let service = host.strip_suffix(&self.identity.domain).and_then(|it| it.strip_suffix('.'));
+        service.filter(|it| it.ends_with(".svc")).unwrap_or(host)
     }
 }
 

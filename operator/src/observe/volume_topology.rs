@@ -3,6 +3,7 @@
 //! Invariants: a volume is `Gone` only if it was deleted or is tied to nodes that no longer exist. An empty zone does
 //! not make its volumes `Gone`, as it may get a new node. The result is `Unknown` if volumes or nodes cannot be read.
 
+use crate::k8s::lookup::find_by_name;
 use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
 };
@@ -42,7 +43,7 @@ pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
     let mut existing = Vec::new();
     for name in names.drain(..) {
-        if !matches!(volumes.get_opt(&name).await, Ok(None)) {
+        if !matches!(find_by_name(&volumes, &name).await, Ok(None)) {
             existing.push(name);
         }
     }
@@ -52,7 +53,7 @@ pub async fn forget_deleted_volumes(kube: &Client, names: &mut Vec<String>) {
 /// Looks up whether the named PersistentVolume exists and can still be mounted on some node.
 pub async fn lookup_volume_reachability(kube: &Client, volume: &str) -> VolumeReachability {
     let volumes: Api<PersistentVolume> = Api::all(kube.clone());
-    let volume = match volumes.get_opt(volume).await {
+    let volume = match find_by_name(&volumes, volume).await {
         Ok(Some(volume)) => volume,
         Ok(None) => return VolumeReachability::Gone,
         Err(_) => return VolumeReachability::Unknown,

@@ -355,6 +355,10 @@ fn degraded_condition(
     now: Timestamp,
 ) -> Condition {
     if desired.deleting || is_cluster_stopped(desired, observed) {
+        // The rejected edit may be the one that was meant to start the cluster.
+        if let Some(why) = desired.refused.clone().filter(|_| !desired.deleting) {
+            return condition_from_waiting(DEGRADED, true, &Waiting::SpecRefused { why });
+        }
         let message = "the cluster is scaled to 0 or being deleted";
         return new_condition(DEGRADED, false, "UpToDate", message);
     }

@@ -23,3 +23,16 @@ fn an_unready_voter_is_not_restarted_while_quorum_depends_on_it() {
     assert!(is_unready_voter_restarted("demo-2 voter"));
     assert!(is_unready_voter_restarted("demo-2 voter withdrawn 90s"));
 }
+
+#[test]
+fn a_follower_whose_kubelet_is_unresponsive_is_restarted_after_the_other_followers() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         demo-0 leader outdated
+         demo-1 voter outdated
+         demo-2 voter outdated",
+    );
+    observed.pods.iter_mut().for_each(|(ordinal, pod)| pod.is_served = *ordinal != 2);
+    let action = plan(&desired, &observed, NOW).action;
+    assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
+}

@@ -32,10 +32,11 @@ fn a_join_across_namespaces_waits_for_the_consent_of_the_target() {
         fleet.annotate(SHOP, ALLOW_JOIN_ANNOTATION, Some("team-b/other,team-c/billing"));
         fleet.create_cluster(NEIGHBOUR, joining_spec(SHOP_HOST));
 
-        let message = fleet.until_reason(NEIGHBOUR, "JoinRefused").await;
-        let command = "kubectl annotate etcdcluster shop -n team-a --overwrite \
+        let command = "kubectl annotate etcdcluster shop -n team-a \
                        etcd.etcd.io/allow-join=team-b/billing";
-        assert!(message.contains(command), "{message}");
+        let has_command =
+            || fleet.message(NEIGHBOUR, "JoinRefused").is_some_and(|it| it.contains(command));
+        fleet.until("the refusal has the command", has_command).await;
         sleep(Duration::from_secs(30)).await;
         assert_eq!(operator.call_counter().counts().etcd.get("MemberAdd"), None);
         assert_eq!(fleet.member_count(SHOP), 1);
@@ -164,7 +165,8 @@ fn an_unreachable_cluster_backs_off_to_one_reconcile_a_minute() {
         let options = Options { metrics: metrics.clone(), ..operator_options() };
         let _operator = fleet.start_operator(options);
         fleet.create_hanging_clusters("team-a", 1).await;
-        sleep(Duration::from_secs(300)).await;
+        // The delay is a twentieth of the time waited so far.
+        sleep(Duration::from_secs(20 * 60)).await;
         let before = metric_value(&metrics, "pass_duration_seconds_count");
         sleep(Duration::from_secs(300)).await;
         let reconciles = metric_value(&metrics, "pass_duration_seconds_count") - before;
@@ -276,6 +278,32 @@ fn a_restarted_member_that_stays_down_halts_the_rollout_until_it_recovers() {
         assert!(fleet.has_outdated_pod(NEIGHBOUR));
         fleet.set_scheduling_blocked(false);
         fleet.until("the rollout resumes", || !fleet.has_outdated_pod(NEIGHBOUR)).await;
+    });
+}
+
+#[test]
+fn a_failed_restart_still_halts_the_rollout_after_the_operator_restarts() {
+    simulate_fleet(async |fleet| {
+        let operator = halt_rollout(fleet, 3).await;
+        // Keeps the neighbour from starting before the new operator has observed the failed cluster.
+        fleet.annotate(NEIGHBOUR, "etcd.etcd.io/paused", Some("true"));
+        operator.restart(operator_options());
+        sleep(Duration::from_secs(10)).await;
+        fleet.annotate(NEIGHBOUR, "etcd.etcd.io/paused", None);
+        sleep(Duration::from_secs(60)).await;
+        assert!(fleet.has_outdated_pod(NEIGHBOUR));
+    });
+}
+
+#[test]
+fn a_stopped_cluster_reports_a_rejected_edit() {
+    simulate_fleet(async |fleet| {
+        let _operator = fleet.start_operator(operator_options());
+        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        fleet.edit_spec(SHOP, json!({"size": 0}));
+        fleet.until("the cluster has stopped", || fleet.status(SHOP)["phase"] == "Stopped").await;
+        fleet.edit_spec(SHOP, json!({"size": 1, "colour": "blue"}));
+        assert!(fleet.until_reason(SHOP, "InvalidSpec").await.contains("spec.colour"));
     });
 }
 

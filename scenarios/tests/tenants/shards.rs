@@ -3,7 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use operator::{
-    LeaderElectionConfig, Options, controller::ShardSelectors, k8s::label_selector::parse_selector,
+    LeaderElectionConfig, Metrics, Options, controller::ShardSelectors,
+    k8s::label_selector::parse_selector,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ use simulator::{
 };
 use tokio::time::sleep;
 
-use crate::fleet::{CLUSTER, Fleet, Key, Kind, NAMESPACE, simulate_fleet};
+use crate::fleet::{CLUSTER, Fleet, Key, Kind, NAMESPACE, metric_value, simulate_fleet};
 
 /// Each operator is identified by the name of its Lease.
 const SHARD_A: &str = "etcd-operator-a";
@@ -246,5 +247,26 @@ fn a_cluster_moves_from_an_unsharded_operator_to_a_shard_and_back() {
         scale(fleet, SHOP, 1).await;
         assert_eq!(fleet.status(SHOP)["shardLease"], Value::Null);
         assert_eq!(log.all_writers(), [UNSHARDED, SHARD_A, UNSHARDED]);
+    });
+}
+
+#[test]
+fn an_operator_without_leader_election_leaves_a_shards_cluster_alone() {
+    simulate_fleet(async |fleet| {
+        let shard =
+            start_operator(fleet, &WriteLog::default(), SHARD_A, Some(ShardSelectors::default()));
+        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        shard.stop();
+        let metrics = Metrics::default();
+        let _operator =
+            fleet.start_operator(Options { metrics: metrics.clone(), ..operator_options() });
+        fleet
+            .until("the cluster counts as unmanaged", || {
+                metric_value(&metrics, "unmanaged_clusters") > 0.0
+            })
+            .await;
+        fleet.edit_spec(SHOP, json!({"size": 3}));
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(fleet.member_count(SHOP), 1);
     });
 }

@@ -42,6 +42,9 @@ const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// The Secrets of a cluster without EtcdUsers: the CAs, the members' certificates, and the shared client certificate.
 const SECRETS_PER_CLUSTER: usize = 3;
 
+/// A reconcile reads every Secret. With more Secrets than this, retries slow down to one second per Secret.
+const MANY_SECRETS_THRESHOLD: usize = 10;
+
 /// How soon the certificates need another reconcile.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stability {
@@ -148,6 +151,9 @@ async fn reconcile_certs_unless_cached(
     let expected = SECRETS_PER_CLUSTER + if has_user_secrets { users.len() } else { 0 };
     if stability == Stability::Lasting && secrets.count >= expected {
         context.memory.extend_certificate_cache(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
+    } else if !settled && expected > MANY_SECRETS_THRESHOLD {
+        let seconds = u64::try_from(expected).unwrap_or(u64::MAX);
+        context.memory.extend_certificate_cache(cluster, Duration::from_secs(seconds));
     }
     Ok(found)
 }

@@ -14,8 +14,12 @@ use serde_json::{Value, json};
 
 use super::{CertificateError, CertificateReconciler};
 use crate::{
-    api::EtcdCluster, cluster::identity::ClusterIdentity, execute::create_from_json,
-    k8s::object::NamespacedResource, observe::is_owned_by, resources::FIELD_MANAGER,
+    api::EtcdCluster,
+    cluster::identity::ClusterIdentity,
+    execute::create_from_json,
+    k8s::{lookup::find_by_name, object::NamespacedResource},
+    observe::is_owned_by,
+    resources::FIELD_MANAGER,
 };
 
 impl CertificateReconciler<'_> {
@@ -42,7 +46,9 @@ impl CertificateReconciler<'_> {
         owner: &str,
         uid: &str,
     ) -> Result<Option<K>, CertificateError> {
-        let Some(found) = self.namespaced_api::<K>().get_opt(name).await? else { return Ok(None) };
+        let Some(found) = find_by_name(&self.namespaced_api::<K>(), name).await? else {
+            return Ok(None);
+        };
         if is_owned_by(&found, uid) {
             return Ok(Some(found));
         }

@@ -92,6 +92,8 @@ impl NamespaceQueue {
 #[derive(Default)]
 pub(super) struct FairQueue {
     clusters: BTreeMap<ClusterKey, State>,
+    /// The number of entries in `clusters`, by namespace.
+    counts: BTreeMap<String, usize>,
     timers: BTreeSet<(Instant, ClusterKey)>,
     namespaces: BTreeMap<String, NamespaceQueue>,
     /// For each priority, the namespaces that may start a reconcile, by rank.
@@ -117,7 +119,10 @@ impl FairQueue {
                 self.timers.remove(&(at, key.clone()));
                 (self.issue_ticket(now), priority.max(planned))
             }
-            None => (self.issue_ticket(now), priority),
+            None => {
+                *self.counts.entry(key.0.clone()).or_default() += 1;
+                (self.issue_ticket(now), priority)
+            }
         };
         self.clusters.insert(key.clone(), State::Waiting { ticket, priority });
         self.update_namespace(&key.0, |it| {
@@ -159,6 +164,8 @@ impl FairQueue {
         if let Some((delay, priority)) = next {
             self.clusters.insert(key.clone(), State::Scheduled { at: now + delay, priority });
             self.timers.insert((now + delay, key.clone()));
+        } else if let Some(count) = self.counts.remove(&key.0).filter(|count| *count > 1) {
+            self.counts.insert(key.0.clone(), count - 1);
         }
         if let Some(priority) = again {
             self.request(key, priority, now);
@@ -172,6 +179,13 @@ impl FairQueue {
     /// The number of clusters that are running, waiting or scheduled.
     pub(super) fn cluster_count(&self) -> usize {
         self.clusters.len()
+    }
+
+    /// The number of clusters there would be if every namespace had as many as `namespace`, but no more than there are.
+    /// An interval derived from it is not lengthened by the clusters of a larger namespace.
+    pub(super) fn load_seen_by(&self, namespace: &str) -> usize {
+        let own = self.counts.get(namespace).copied().unwrap_or_default();
+        self.clusters.len().min(own * self.counts.len())
     }
 
     /// The number of clusters that are due and have no slot, and since when the first of them has been waiting.
@@ -243,6 +257,10 @@ mod tests {
         assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING - MAX_RUNNING_PER_NAMESPACE);
         queue.request(&key("quiet", "demo"), Urgent, now);
         assert_eq!(queue.start_next(now), None);
+        assert_eq!(
+            (queue.load_seen_by("quiet"), queue.load_seen_by("0")),
+            (11, queue.cluster_count())
+        );
         queue.finish(&key(0, 0), None, now);
         assert_eq!(start_all(&mut queue, now), [key("quiet", "demo")]);
     }
@@ -269,6 +287,8 @@ mod tests {
         queue.finish(&demo, Some((delay, Background)), now);
         assert!(queue.start_next(now).is_none() && queue.start_next(now + delay).is_some());
         queue.finish(&demo, None, now);
-        assert!(queue.cluster_count() == 0 && queue.namespaces.is_empty());
+        assert!(
+            queue.cluster_count() == 0 && queue.namespaces.is_empty() && queue.counts.is_empty()
+        );
     }
 }

@@ -58,6 +58,11 @@ impl WorkQueue {
         self.lock().cluster_count()
     }
 
+    /// See [`FairQueue::load_seen_by`].
+    pub(super) fn load_seen_by(&self, namespace: &str) -> usize {
+        self.lock().load_seen_by(namespace)
+    }
+
     /// Calls `reconcile` for each cluster that is due. After `shutdown`, only waits for the running calls.
     pub(super) async fn run<F: Future<Output = Requeue>>(
         &self,

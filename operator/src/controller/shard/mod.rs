@@ -24,6 +24,7 @@ use kube::{
     runtime::reflector::{ObjectRef, Store},
 };
 use serde_json::json;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Options, ReconcileContext, ReconcileFailed, queue::Requeue};
@@ -41,6 +42,7 @@ const RELEASED: &str = "none";
 /// therefore neither sets nor removes this field.
 const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";
 const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
+const OUTDATED_CRD_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Selects the clusters of one shard. A cluster must match both selectors.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +57,10 @@ pub struct ShardSelectors {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ownership {
     Manage,
+    /// Another shard manages the cluster.
     Ignore,
+    /// This operator may not manage the cluster, and no other operator is known to.
+    Unmanaged,
     Release,
     Claim,
     /// The cluster is selected, but still belongs to the shard with this Lease (`NAMESPACE/NAME`).
@@ -63,8 +68,7 @@ pub(super) enum Ownership {
 }
 
 pub(super) struct Shard {
-    /// This operator's Lease, and the Lease of an operator without shards. `None` without leader election, in which
-    /// case no other operator exists.
+    /// This operator's Lease, and the Lease of an operator without shards. `None` without leader election.
     leases: Option<(String, String)>,
     selectors: Option<ShardSelectors>,
     clusters: Store<EtcdCluster>,
@@ -80,6 +84,7 @@ struct ShardState {
     permits: BTreeMap<ClusterKey, usize>,
     /// For each cluster whose release was sent, the cached `resourceVersion` that the release makes outdated.
     releasing: BTreeMap<ClusterKey, Option<String>>,
+    pruned_at: Option<Instant>,
 }
 
 /// Keeps a cluster from being released to another shard.
@@ -123,7 +128,12 @@ impl Shard {
     pub(super) fn ownership(&self, cluster: &EtcdCluster) -> Ownership {
         let is_selected = self.is_selected(cluster);
         let Some((own, unsharded)) = &self.leases else {
-            return if is_selected { Ownership::Manage } else { Ownership::Ignore };
+            return match (is_selected, cluster.shard_lease()) {
+                (false, _) => Ownership::Ignore,
+                (true, None | Some(RELEASED)) => Ownership::Manage,
+                // Without leader election, this operator cannot tell whether that shard is running.
+                (true, Some(_)) => Ownership::Unmanaged,
+            };
         };
         let holder = cluster.shard_lease().unwrap_or(unsharded);
         let is_releasing =
@@ -131,6 +141,7 @@ impl Shard {
         match (holder == own, is_selected) {
             (true, true) if !is_releasing => Ownership::Manage,
             (true, _) => Ownership::Release,
+            (false, false) if holder == RELEASED || holder == unsharded => Ownership::Unmanaged,
             (false, false) => Ownership::Ignore,
             (false, true) if holder == RELEASED => Ownership::Claim,
             (false, true) => Ownership::AwaitRelease(holder.to_owned()),
@@ -174,7 +185,17 @@ impl Shard {
 
     async fn claim(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
         let own = self.leases.as_ref().filter(|(own, unsharded)| own != unsharded);
-        write_shard_lease(kube, cluster, own.map(|(own, _)| own.as_str())).await
+        if write_shard_lease(kube, cluster, own.map(|(own, _)| own.as_str())).await?
+            == LeaseWrite::Pruned
+        {
+            self.lock().pruned_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Whether the API server recently dropped a claim, because the installed CRD lacks `status.shardLease`.
+    fn is_crd_outdated(&self) -> bool {
+        self.lock().pruned_at.is_some_and(|at| at.elapsed() < OUTDATED_CRD_RETRY_DELAY)
     }
 
     async fn release_unless_busy(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
@@ -183,7 +204,7 @@ impl Shard {
             return Ok(());
         }
         self.lock().releasing.insert(key, cluster.resource_version());
-        write_shard_lease(kube, cluster, Some(RELEASED)).await
+        write_shard_lease(kube, cluster, Some(RELEASED)).await.map(drop)
     }
 
     fn lock(&self) -> MutexGuard<'_, ShardState> {
@@ -201,9 +222,20 @@ pub(super) async fn reconcile_ownership(
     if ownership != Ownership::Release {
         shard.forget_release(&key);
     }
+    let is_unmanaged =
+        !matches!(ownership, Ownership::Manage | Ownership::Ignore | Ownership::Release);
+    if context.gauges.set_unmanaged(&key, is_unmanaged) && ownership == Ownership::Unmanaged {
+        let ((namespace, name), lease) = (&key, cluster.shard_lease());
+        info!(
+            namespace,
+            cluster = name,
+            lease,
+            "not managing the cluster: it is left to a shard that selects it"
+        );
+    }
     match ownership {
         Ownership::Manage => return Ok(None),
-        Ownership::Ignore => {
+        Ownership::Ignore | Ownership::Unmanaged => {
             context.forget_cluster(&key);
             return Ok(Some(Requeue::OnChange));
         }
@@ -212,12 +244,22 @@ pub(super) async fn reconcile_ownership(
             shard.release_unless_busy(kube, cluster).await.map_err(ReconcileFailed::Status)?;
             return Ok(Some(Requeue::After(RELEASE_RETRY_DELAY)));
         }
+        Ownership::Claim | Ownership::AwaitRelease(_) if shard.is_crd_outdated() => {}
         Ownership::Claim => shard.claim(kube, cluster).await.map_err(ReconcileFailed::Status)?,
-        Ownership::AwaitRelease(lease) => shard.takeovers.add(lease, key),
+        Ownership::AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
     }
-    let delay =
-        context.memory.next_backoff_delay(cluster, "shard".to_owned(), context.idle_interval());
+    let delay = context.memory.next_backoff_delay(
+        cluster,
+        "shard".to_owned(),
+        context.idle_interval(&key.0),
+    );
     Ok(Some(Requeue::After(delay)))
+}
+
+#[derive(PartialEq, Eq)]
+enum LeaseWrite {
+    DoneOrOutdated,
+    Pruned,
 }
 
 /// Sets `status.shardLease`, unless the cluster has changed. The caller retries with the cache's next version.
@@ -225,7 +267,7 @@ async fn write_shard_lease(
     kube: &Client,
     cluster: &EtcdCluster,
     lease: Option<&str>,
-) -> kube::Result<()> {
+) -> kube::Result<LeaseWrite> {
     let (namespace, name) = cluster_key(cluster);
     let patch = Patch::Merge(json!({
         "metadata": {"resourceVersion": cluster.resource_version()},
@@ -236,13 +278,16 @@ async fn write_shard_lease(
         Ok(written) if written.shard_lease() == lease => {
             info!(namespace, cluster = name, lease, "changed the cluster's shard");
         }
-        Ok(_) => warn!(
-            namespace,
-            cluster = name,
-            "the CRD lacks status.shardLease: apply this release's CRDs"
-        ),
+        Ok(_) => {
+            warn!(
+                namespace,
+                cluster = name,
+                "the CRD lacks status.shardLease: apply this release's CRDs"
+            );
+            return Ok(LeaseWrite::Pruned);
+        }
         Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => {}
         Err(error) => return Err(error),
     }
-    Ok(())
+    Ok(LeaseWrite::DoneOrOutdated)
 }

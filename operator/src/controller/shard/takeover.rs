@@ -123,8 +123,8 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                 namespace,
                 cluster,
                 lease,
-                "the operator that holds this Lease has not released the cluster: check that the \
-                 selectors of the two operators do not overlap"
+                "still waiting for this Lease to release the cluster: check that no two selectors overlap, \
+                 and that this operator may update the Lease"
             );
         }
         sleep(PENDING_CHECK_INTERVAL).await;
@@ -136,7 +136,9 @@ async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
     let clusters = shard.clusters_held_by(lease);
     shard.takeovers.lock().remove(lease);
     let claim = |cluster: Arc<EtcdCluster>| async move {
-        if let Err(error) = shard.claim(kube, &cluster).await {
+        if !shard.is_crd_outdated()
+            && let Err(error) = shard.claim(kube, &cluster).await
+        {
             debug!(lease, %error, "failed to claim a cluster");
         }
     };

@@ -241,7 +241,7 @@ impl ReconcileRound<'_> {
         let identity = &self.desired.identity;
         let users: Api<EtcdUser> =
             Api::namespaced(self.context.backend.kube.clone(), &identity.namespace);
-        let live = users.get_opt(user).await.map_err(ReconcileFailed::User)?;
+        let live = find_by_name(&users, user).await.map_err(ReconcileFailed::User)?;
         Ok(live.is_some_and(|it| {
             it.spec.cluster_ref.name == identity.name && it.metadata.deletion_timestamp.is_none()
         }))

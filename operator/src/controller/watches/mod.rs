@@ -28,6 +28,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::{
     Options,
+    backup_slots::BackupSlots,
     queue::{Priority, WorkQueue},
 };
 use crate::{
@@ -35,7 +36,7 @@ use crate::{
     backup::SCHEDULED_ANNOTATION,
     cluster::identity::{ClusterKey, DEFAULT_DOMAIN},
     k8s::{indexed_store::IndexedStore, object::NamespacedResource},
-    memory::{BackupSlots, cluster_key},
+    memory::cluster_key,
     observe::{
         ClusterIndexes, CompressedObject, LatestBackupTracker, ObjectCaches, ObjectCompressor,
         cluster_of_backup_pod, cluster_of_claim, cluster_of_user,
@@ -44,7 +45,10 @@ use crate::{
     validate::cluster_identity,
 };
 pub(super) use secret_versions::{SecretVersions, SecretsDigest};
-use source::{Need, WatchEvents, paged_watcher_config, skip_unparsable_object, watch_events};
+use source::{
+    Need, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
+    watch_results,
+};
 use triggers::{Triggers, needs_reconcile, owning_cluster};
 
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
@@ -251,12 +255,19 @@ impl<'a> WatchBuilder<'a> {
         let (versions, mut triggers) = (SecretVersions::default(), Triggers::new(&self.queue));
         let config =
             watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels(MANAGED_BY_SELECTOR);
+        let api = api_for_watched_namespace::<PartialObjectMeta<Secret>>(self.client, self.options);
         let writer = versions.clone();
-        let events =
-            self.events::<PartialObjectMeta<Secret>>(config, Need::Optional).map(move |event| {
+        // The API server's cache answers this list. Otherwise it would read and decrypt every Secret in etcd.
+        let results =
+            watch_results(api, config.any_semantic(), Need::Shortcut, &self.options.metrics);
+        let events = results.map(move |result| match result {
+            Ok(event) => {
                 writer.apply(&event);
                 triggers.on_event(&event, owning_cluster);
-            });
+            }
+            Err(error) if is_denied(&error) => writer.mark_outdated(),
+            Err(_) => {}
+        });
         self.streams.push(events.boxed());
         versions
     }

@@ -32,19 +32,26 @@ struct SecretVersionsState {
     current: VersionsByCluster,
     /// The part of a list that has arrived so far.
     listed: VersionsByCluster,
+    /// Whether the API server has denied the watch since the last event.
+    is_outdated: bool,
 }
 
 impl SecretVersions {
     /// Returns a value that changes whenever one of the cluster's Secrets does. Its count is 0 until the watch has
-    /// synced, which it never does if the operator's role lacks the permission.
+    /// synced, and while the operator's role lacks the permission.
     pub(in crate::controller) fn digest(&self, cluster: &ClusterKey) -> SecretsDigest {
         let state = self.lock();
-        let versions = state.current.get(cluster);
+        let versions = state.current.get(cluster).filter(|_| !state.is_outdated);
         SecretsDigest { count: versions.map_or(0, BTreeMap::len), hash: hash(&versions) }
+    }
+
+    pub(super) fn mark_outdated(&self) {
+        self.lock().is_outdated = true;
     }
 
     pub(super) fn apply(&self, event: &Event<PartialObjectMeta<Secret>>) {
         let state = &mut *self.lock();
+        state.is_outdated &= matches!(event, Event::Init | Event::InitApply(_));
         match event {
             Event::Apply(secret) => record_version(&mut state.current, secret, true),
             Event::Delete(secret) => record_version(&mut state.current, secret, false),

@@ -1,8 +1,12 @@
 //! Lists and watches one resource kind, retries after errors, and reports whether its cache has synced.
 
-use std::{fmt::Debug, time::Duration};
+use std::{fmt::Debug, future::ready, time::Duration};
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::{
+    FutureExt, StreamExt,
+    future::OptionFuture,
+    stream::{self, BoxStream},
+};
 use kube::{
     Api, Resource,
     api::ObjectMeta,
@@ -14,11 +18,16 @@ use kube::{
     },
 };
 use serde::de::DeserializeOwned;
+use tokio::time::sleep;
 use tracing::{debug, warn};
 
 use crate::{error::error_chain_to_string, metrics::Metrics};
 
 pub(super) type WatchEvents<K> = BoxStream<'static, Event<K>>;
+
+/// Extra delay before an optional watch is retried after the API server has denied it. kube resets its backoff at the start
+/// of every list, so a denied list would otherwise be repeated each second.
+const DENIED_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Whether the operator can work without a cache.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,6 +35,8 @@ pub(super) enum Need {
     Required,
     /// The role or the CRDs of an earlier release may not allow the watch. That does not make the operator unready.
     Optional,
+    /// The cache only saves requests, and never affects readiness.
+    Shortcut,
 }
 
 /// Returns the events of a watch, which starts when the stream is polled. Errors are logged and retried. The operator is
@@ -39,32 +50,67 @@ pub(super) fn watch_events<K>(
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
+    watch_results(api, config, need, metrics).filter_map(|event| ready(event.ok())).boxed()
+}
+
+/// Like [`watch_events`], but also yields the errors.
+pub(super) fn watch_results<K>(
+    api: Api<K>,
+    config: watcher::Config,
+    need: Need,
+    metrics: &Metrics,
+) -> BoxStream<'static, watcher::Result<Event<K>>>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+{
     let (sync, mut is_logged) = (metrics.add_cache(K::plural(&()).into_owned()), false);
-    let mut is_unavailable = false;
+    let mut is_excused = need == Need::Shortcut;
+    sync.set_pending(!is_excused);
     let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
-    let events = events.filter_map(move |event| {
-        match &event {
-            Ok(Event::Init) => sync.set_pending(!is_unavailable),
-            Ok(Event::InitDone) => {
-                sync.set_pending(false);
-                (is_unavailable, is_logged) = (false, false);
-            }
-            Ok(_) => {}
-            Err(watcher::Error::InitialListFailed(error)) => {
-                let is_denied =
-                    matches!(error, kube::Error::Api(it) if [403, 404].contains(&it.code));
-                is_unavailable = is_denied && need == Need::Optional;
-                sync.set_pending(!is_unavailable);
-                if !std::mem::replace(&mut is_logged, true) {
-                    let error = error_chain_to_string(error);
-                    warn!(error, "failed to list {}, retrying", K::plural(&()));
-                }
-            }
-            Err(error) => debug!(%error, "watch failed, retrying"),
+    let events = events.inspect(move |event| match event {
+        Ok(Event::Init) => sync.set_pending(!is_excused),
+        Ok(Event::InitDone) => {
+            sync.set_pending(false);
+            (is_excused, is_logged) = (need == Need::Shortcut, false);
         }
-        std::future::ready(event.ok())
+        Ok(_) => {}
+        Err(failed @ watcher::Error::InitialListFailed(error)) => {
+            let is_unavailable = matches!(status_code(failed), Some(403 | 404));
+            is_excused = need == Need::Shortcut || need == Need::Optional && is_unavailable;
+            sync.set_pending(!is_excused);
+            if !std::mem::replace(&mut is_logged, true) {
+                let next = if is_excused { "continuing without that cache" } else { "retrying" };
+                warn!(
+                    error = error_chain_to_string(error),
+                    "failed to list {}, {next}",
+                    K::plural(&())
+                );
+            }
+        }
+        Err(error) => debug!(%error, "watch failed, retrying"),
     });
-    events.boxed()
+    let pace = move |event: watcher::Result<Event<K>>| {
+        let is_denied = need != Need::Required && event.as_ref().is_err_and(is_denied);
+        let pause = is_denied.then(|| sleep(DENIED_RETRY_DELAY));
+        let pause = OptionFuture::from(pause).into_stream().filter_map(|_| ready(None));
+        stream::once(ready(event)).chain(pause)
+    };
+    events.flat_map(pace).boxed()
+}
+
+pub(super) fn is_denied(error: &watcher::Error) -> bool {
+    status_code(error) == Some(403)
+}
+
+fn status_code(error: &watcher::Error) -> Option<u16> {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status))
+        | WatchError(status) => Some(status.code),
+        _ => None,
+    }
 }
 
 /// Returns a watcher configuration that lists objects in small pages. This lowers the operator's peak memory, which

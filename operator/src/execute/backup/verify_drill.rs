@@ -12,6 +12,7 @@ use crate::{
     error::error_chain_to_string,
     etcd::{EtcdCallError, KvHash, MemberClient},
     execute::Executor,
+    k8s::lookup::find_by_name,
     observe::Observed,
 };
 
@@ -58,7 +59,7 @@ impl Executor<'_> {
         backup: &str,
     ) -> Result<DrillHashComparison, String> {
         let backups: Api<EtcdBackup> = self.namespaced_api();
-        let found = backups.get_opt(backup).await;
+        let found = find_by_name(&backups, backup).await;
         let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(

@@ -146,7 +146,10 @@ pub(in crate::plan) fn restart_next_outdated_member(
         return RuleOutcome::Wait(Waiting::NewerOperator);
     }
     let leader = cluster.observed.leader();
-    let follower = outdated.iter().rev().find(|(_, member)| Some(member.id) != leader);
+    // A pod that is not Ready although its member is healthy may have an unresponsive kubelet, and would not come back.
+    let is_served = |ordinal| cluster.observed.pods.get(ordinal).is_some_and(|pod| pod.is_served);
+    let followers = outdated.iter().filter(|(_, member)| Some(member.id) != leader);
+    let follower = followers.max_by_key(|(ordinal, _)| (is_served(ordinal), *ordinal));
     let Some((ordinal, member)) = follower.or(outdated.first()).copied() else {
         return RuleOutcome::Settled;
     };

@@ -1,0 +1,110 @@
+//! Limits how many scheduled backups run at once, so that a fleet with one schedule does not overload nodes and stores.
+//!
+//! Invariants: clusters get slots in the order in which they asked. One namespace cannot take all slots, and a backup
+//! that hangs gives up its slot after a while. Backups that a user, an upgrade or a restore requests need no slot.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::queue::{Priority, WorkQueue};
+use crate::cluster::identity::ClusterKey;
+
+/// How long a backup counts towards the limit. A pod that cannot be scheduled would otherwise keep its slot for hours.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(600);
+/// One namespace may use the number of slots divided by this.
+const NAMESPACE_SHARE_DIVISOR: usize = 4;
+
+/// The slots of all clusters of one operator. Clones share them.
+#[derive(Clone)]
+pub(super) struct BackupSlots {
+    limit: usize,
+    state: Arc<Mutex<SlotsState>>,
+}
+
+#[derive(Default)]
+struct SlotsState {
+    taken: BTreeMap<ClusterKey, Instant>,
+    /// The waiting clusters in order, each with the queue that reconciles it.
+    line: Vec<(ClusterKey, WorkQueue)>,
+    in_line: BTreeSet<ClusterKey>,
+}
+
+impl BackupSlots {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, state: Arc::default() }
+    }
+
+    /// Returns whether the cluster has a slot for its scheduled backup. If not, `queue` reconciles the cluster once it
+    /// has one. A cluster needs only one slot, because its backups run one at a time.
+    pub(super) fn request(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
+        let mut state = self.lock();
+        state.taken.retain(|_, since| since.elapsed() < SLOT_TIMEOUT);
+        if !state.taken.contains_key(cluster) && state.in_line.insert(cluster.clone()) {
+            state.line.push((cluster.clone(), queue.clone()));
+        }
+        state.grant_free_slots(self.limit, Some(cluster));
+        state.taken.contains_key(cluster)
+    }
+
+    pub(super) fn release(&self, cluster: &ClusterKey) {
+        let mut state = self.lock();
+        if state.taken.remove(cluster).is_some() {
+            state.grant_free_slots(self.limit, None);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SlotsState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl SlotsState {
+    /// Gives the free slots to the first clusters in line, and wakes them, except for the one that is `asking`.
+    fn grant_free_slots(&mut self, limit: usize, asking: Option<&ClusterKey>) {
+        let Self { taken, line, in_line } = self;
+        if taken.len() >= limit {
+            return;
+        }
+        let mut by_namespace: BTreeMap<String, usize> = BTreeMap::new();
+        for (namespace, _) in taken.keys() {
+            *by_namespace.entry(namespace.clone()).or_default() += 1;
+        }
+        let share = limit.div_ceil(NAMESPACE_SHARE_DIVISOR);
+        line.retain(|(cluster, queue)| {
+            if taken.len() >= limit || by_namespace.get(&cluster.0).is_some_and(|it| *it >= share) {
+                return true;
+            }
+            *by_namespace.entry(cluster.0.clone()).or_default() += 1;
+            taken.insert(cluster.clone(), Instant::now());
+            in_line.remove(cluster);
+            if asking != Some(cluster) {
+                queue.request(cluster, Priority::Background);
+            }
+            false
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slots_are_limited_and_granted_in_order() {
+        let (slots, queue) = (BackupSlots::new(8), WorkQueue::default());
+        let key = |namespace: u32, name: u32| (namespace.to_string(), name.to_string());
+        let request = |namespace, name| slots.request(&key(namespace, name), &queue);
+        assert_eq!((0..3).filter(|name| request(0, *name)).count(), 2);
+        assert_eq!((1..9).filter(|namespace| request(*namespace, 0)).count(), 6);
+        slots.release(&key(1, 0));
+        assert_eq!(queue.cluster_count(), 1, "the next cluster in line is woken");
+        assert!(!request(8, 0) && !request(0, 2) && request(7, 0));
+        tokio::time::advance(SLOT_TIMEOUT).await;
+        assert!(request(8, 0) && request(0, 2));
+    }
+}
