@@ -514,8 +514,7 @@ mod tests {
     #[test]
     fn a_spec_over_the_limit_has_only_that_error() {
         for mentions_encryption in [false, true] {
-            let measured =
-                json!({"bytes": 900, "depth": 125, "mentions_encryption": mentions_encryption});
+            let measured = json!({"bytes": 900, "depth": 125, "values": 125, "mentions_encryption": mentions_encryption});
             let marker = json!({"etcd.etcd.io/over-limit": measured});
             let expected = "spec is nested 125 levels deep: the maximum is 64";
             let cluster = parse_cluster_spec(marker.clone());

@@ -389,7 +389,8 @@ mod tests {
     fn backups_continue_without_pruning_if_the_spec_is_over_the_limit() {
         let valid = with_claim(1, "b");
         let before = annotated_stateful_set(&valid, None);
-        let measured = json!({"bytes": 1_000_000, "depth": 3, "mentions_encryption": false});
+        let measured =
+            json!({"bytes": 1_000_000, "depth": 3, "values": 3, "mentions_encryption": false});
         let large = cluster(2, json!({"etcd.etcd.io/over-limit": measured}));
         let effective = spec_for_backups(&large, Some(&before));
         assert_eq!(effective.cluster.spec, valid.spec);
