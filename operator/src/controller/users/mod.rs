@@ -205,7 +205,7 @@ impl ReconcileRound<'_> {
             self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
-        for user in found.roles.keys().filter(|user| !target.contains_key(*user)) {
+        for user in diff::users_to_remove(&target, &found) {
             if self.user_exists_in_api(user).await? {
                 return Ok(Err(format!("EtcdUser {user} is not in the operator's cache yet")));
             }

@@ -113,6 +113,15 @@ pub fn needs_role_lookup(
         || found.roles.contains_key(user)
 }
 
+/// Returns the users that the operator created for EtcdUsers that are no longer desired.
+pub(super) fn users_to_remove<'a>(
+    desired: &'a BTreeMap<String, Permissions>,
+    found: &'a AuthState,
+) -> impl Iterator<Item = &'a String> {
+    let users = found.roles.keys();
+    users.filter(|user| !desired.contains_key(*user) && *user != SHARED_CLIENT_USER_NAME)
+}
+
 /// Computes the changes that turn the `found` users and roles into the `desired` ones.
 #[must_use]
 pub fn plan_auth_changes(
@@ -120,8 +129,7 @@ pub fn plan_auth_changes(
     found: &AuthState,
 ) -> AuthChanges {
     let mut next = AuthChanges::default();
-    let is_gone = |user: &&String| !desired.contains_key(*user) && *user != SHARED_CLIENT_USER_NAME;
-    for user in found.roles.keys().filter(is_gone) {
+    for user in users_to_remove(desired, found) {
         next.remove_user(user, found);
     }
     if !found.enabled && !desired.is_empty() {
