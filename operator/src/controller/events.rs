@@ -160,7 +160,7 @@ async fn publish_event(
     };
     // The recorder names an event after the current time, so two events within one clock tick collide.
     for _ in 0..MAX_PUBLISH_ATTEMPTS {
-        match context.events.publish(&event, &about).await {
+        match context.events.recorder_for_next_event().publish(&event, &about).await {
             Ok(()) => return,
             Err(kube::Error::Api(answer)) if answer.reason == "AlreadyExists" => {}
             Err(error) => return debug!(%error, "event not recorded"),

@@ -10,6 +10,7 @@ mod backup_slots;
 mod backups;
 mod certificates;
 mod desired_state;
+mod event_recorder;
 mod events;
 mod fleet;
 pub mod leader_election;

@@ -10,10 +10,7 @@ use futures::{
     future::{Shared, join},
     stream::select_all,
 };
-use kube::runtime::{
-    events::{Recorder, Reporter},
-    reflector::Store,
-};
+use kube::runtime::{events::Reporter, reflector::Store};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
@@ -21,6 +18,7 @@ use super::{
     Options, ReconcileFailed,
     backup_slots::BackupSlots,
     backups,
+    event_recorder::BoundedRecorder,
     queue::{Requeue, WorkQueue},
     reconcile::reconcile_cluster,
     shard::{Shard, reconcile_ownership, take_over_clusters},
@@ -39,6 +37,7 @@ use crate::{
     metrics::QueueGauges,
     observe::{CachesClosed, CachesSynced, ClusterIndexes, ConnectionPool, ObjectCaches},
     resources::FIELD_MANAGER,
+    validate::cluster_identity,
 };
 
 /// Time that running reconciles get to finish on shutdown. It is short because cancelling a reconcile is safe and the
@@ -70,7 +69,7 @@ pub(super) struct ReconcileContext {
     pub(super) backend: Backend,
     pub(super) options: Options,
     /// Event recorder. All reconciles share it, so that repeated events are aggregated.
-    pub(super) events: Recorder,
+    pub(super) events: BoundedRecorder,
     pub(super) clusters: Store<EtcdCluster>,
     pub(super) stores: ObjectCaches,
     pub(super) indexes: ClusterIndexes,
@@ -93,7 +92,7 @@ impl ReconcileContext {
         let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance };
         Self {
             backend: term.backend.clone(),
-            events: Recorder::new(term.backend.kube.clone(), reporter),
+            events: BoundedRecorder::new(term.backend.kube.clone(), reporter),
             clusters: watches.clusters.clone(),
             stores: watches.stores.clone(),
             indexes: watches.indexes.clone(),
@@ -119,6 +118,15 @@ impl ReconcileContext {
         }
         // The jitter spreads out clusters that were all reconciled together at startup.
         needed.mul_f64(0.75 + 0.5 * fastrand::f64()).max(self.options.look_every)
+    }
+
+    /// Whether the cluster has started and has pods, but none of them is ready.
+    fn is_cluster_down(&self, key: &ClusterKey) -> bool {
+        let cluster = self.shard.cached_cluster(key);
+        let cluster = cluster.filter(|it| it.status.as_ref().is_some_and(|it| it.has_started()));
+        let identity = cluster.and_then(|it| cluster_identity(&it, &self.options.domain).ok());
+        let pods = identity.map(|it| self.stores.member_pods(&it)).unwrap_or_default();
+        !pods.is_empty() && pods.values().all(|pod| !pod.is_served)
     }
 
     pub(super) fn forget_cluster(&self, cluster: &ClusterKey) {
@@ -169,7 +177,8 @@ pub(super) async fn run_in_namespace<F>(
             biased;
             () = shutdown.clone() => {}
             Ok(()) = filled => {
-                context.queue.run(&context.gauges, |key| reconcile(key, &context), shutdown.clone()).await;
+                let (work, is_down) = (|key| reconcile(key, &context), |key: &_| context.is_cluster_down(key));
+                context.queue.run(&context.gauges, work, is_down, shutdown.clone()).await;
             }
         }
     };

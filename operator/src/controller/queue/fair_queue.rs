@@ -1,8 +1,9 @@
 //! Decides which cluster is reconciled next.
 //!
 //! The namespace with the fewest running reconciles goes first. Among equals, and within a namespace, the order is
-//! first come, first served. No namespace can take all slots, and background work can take only half of them, so a
-//! change to a healthy cluster finds a free slot even while thousands of other clusters hang.
+//! first come, first served. No namespace can take all slots. Background work, which includes clusters that are down,
+//! can take only half of them, and an eighth is reserved for edits. So a change to a healthy cluster finds a free slot
+//! even while thousands of other clusters hang.
 //!
 //! Invariants: a cluster is in the queue at most once, and is never reconciled twice at the same time. A request that
 //! arrives during a reconcile causes another one.
@@ -27,9 +28,11 @@ pub(in crate::controller) enum Priority {
     Background,
     /// A reaction to a change, or the next step of work in progress.
     Urgent,
+    /// A reaction to a change of the EtcdCluster itself.
+    Edit,
 }
 
-const PRIORITIES: [Priority; 2] = [Priority::Background, Priority::Urgent];
+const PRIORITIES: [Priority; 3] = [Priority::Background, Priority::Urgent, Priority::Edit];
 
 /// A number that orders requests by their arrival.
 type Ticket = u64;
@@ -59,7 +62,12 @@ struct RunningCount {
 
 impl RunningCount {
     fn has_room(&self, priority: Priority, limit: usize) -> bool {
-        self.all < limit && (priority == Priority::Urgent || self.background < limit / 2)
+        let unreserved = limit - limit / 8;
+        match priority {
+            Priority::Background => self.all < unreserved && self.background < limit / 2,
+            Priority::Urgent => self.all < unreserved,
+            Priority::Edit => self.all < limit,
+        }
     }
 
     fn add(&mut self, priority: Priority) {
@@ -76,7 +84,7 @@ impl RunningCount {
 #[derive(Default)]
 struct NamespaceQueue {
     /// For each priority, the names of the waiting clusters.
-    waiting: [BTreeMap<Ticket, String>; 2],
+    waiting: [BTreeMap<Ticket, String>; PRIORITIES.len()],
     running: RunningCount,
 }
 
@@ -97,7 +105,7 @@ pub(super) struct FairQueue {
     timers: BTreeSet<(Instant, ClusterKey)>,
     namespaces: BTreeMap<String, NamespaceQueue>,
     /// For each priority, the namespaces that may start a reconcile, by rank.
-    startable: [BTreeMap<(usize, Ticket), String>; 2],
+    startable: [BTreeMap<(usize, Ticket), String>; PRIORITIES.len()],
     waiting_since: BTreeMap<Ticket, Instant>,
     running: RunningCount,
     next_ticket: Ticket,
@@ -124,31 +132,51 @@ impl FairQueue {
                 (self.issue_ticket(now), priority)
             }
         };
+        self.enqueue(key, ticket, priority);
+    }
+
+    /// Returns the next cluster to reconcile, and counts it as running until [`Self::finish`].
+    ///
+    /// An urgent request for a cluster that `is_down` becomes background work. An outage changes the pods of many
+    /// clusters at once, and each of their reconciles waits seconds for members that do not answer.
+    pub(super) fn start_next(
+        &mut self,
+        now: Instant,
+        is_down: impl Fn(&ClusterKey) -> bool,
+    ) -> Option<ClusterKey> {
+        while let Some((at, key)) = self.timers.first().filter(|(at, _)| *at <= now).cloned() {
+            self.request(&key, Priority::Background, at);
+        }
+        loop {
+            let (key, ticket, priority) = self.take_first_startable()?;
+            if priority == Priority::Urgent && is_down(&key) {
+                self.enqueue(&key, ticket, Priority::Background);
+                continue;
+            }
+            self.update_namespace(&key.0, |queue| queue.running.add(priority));
+            self.running.add(priority);
+            self.waiting_since.remove(&ticket);
+            self.clusters.insert(key.clone(), State::Running { priority, again: None });
+            return Some(key);
+        }
+    }
+
+    fn enqueue(&mut self, key: &ClusterKey, ticket: Ticket, priority: Priority) {
         self.clusters.insert(key.clone(), State::Waiting { ticket, priority });
         self.update_namespace(&key.0, |it| {
             it.waiting[priority as usize].insert(ticket, key.1.clone())
         });
     }
 
-    /// Returns the next cluster to reconcile, and counts it as running until [`Self::finish`].
-    pub(super) fn start_next(&mut self, now: Instant) -> Option<ClusterKey> {
-        while let Some((at, key)) = self.timers.first().filter(|(at, _)| *at <= now).cloned() {
-            self.request(&key, Priority::Background, at);
-        }
+    fn take_first_startable(&mut self) -> Option<(ClusterKey, Ticket, Priority)> {
         let allowed = PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING));
         let firsts =
             allowed.filter_map(|it| Some((self.startable[it as usize].first_key_value()?, it)));
         let ((&(_, ticket), namespace), priority) = firsts.min()?;
         let namespace = namespace.clone();
-        let name = self.update_namespace(&namespace, |queue| {
-            queue.running.add(priority);
-            queue.waiting[priority as usize].remove(&ticket)
-        })?;
-        self.running.add(priority);
-        self.waiting_since.remove(&ticket);
-        let key = (namespace, name);
-        self.clusters.insert(key.clone(), State::Running { priority, again: None });
-        Some(key)
+        let name =
+            self.update_namespace(&namespace, |it| it.waiting[priority as usize].remove(&ticket))?;
+        Some(((namespace, name), ticket, priority))
     }
 
     /// Ends a running reconcile. `next` says when, and with which priority, the following one is due.
@@ -225,7 +253,7 @@ mod tests {
     use std::iter::from_fn;
 
     use super::{
-        Priority::{Background, Urgent},
+        Priority::{Background, Edit, Urgent},
         *,
     };
 
@@ -234,7 +262,7 @@ mod tests {
     }
 
     fn start_all(queue: &mut FairQueue, now: Instant) -> Vec<ClusterKey> {
-        from_fn(|| queue.start_next(now)).collect()
+        from_fn(|| queue.start_next(now, |_| false)).collect()
     }
 
     #[test]
@@ -251,12 +279,12 @@ mod tests {
     #[test]
     fn a_namespace_gets_the_next_free_slot_ahead_of_the_backlog_of_busy_ones() {
         let (mut queue, now) = (FairQueue::default(), Instant::now());
-        (0..600).for_each(|name| queue.request(&key(0, name), Urgent, now));
+        (0..600).for_each(|name| queue.request(&key(0, name), Edit, now));
         assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_PER_NAMESPACE);
-        (0..6000).for_each(|name| queue.request(&key(name % 10, name), Urgent, now));
+        (0..6000).for_each(|name| queue.request(&key(name % 10, name), Edit, now));
         assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING - MAX_RUNNING_PER_NAMESPACE);
-        queue.request(&key("quiet", "demo"), Urgent, now);
-        assert_eq!(queue.start_next(now), None);
+        queue.request(&key("quiet", "demo"), Edit, now);
+        assert_eq!(queue.start_next(now, |_| false), None);
         assert_eq!(
             (queue.load_seen_by("quiet"), queue.load_seen_by("0")),
             (11, queue.cluster_count())
@@ -279,16 +307,41 @@ mod tests {
         let (mut queue, now, demo) = (FairQueue::default(), Instant::now(), key("n", "demo"));
         let delay = Duration::from_secs(8);
         queue.request(&demo, Urgent, now);
-        assert!(queue.start_next(now).is_some());
+        assert!(queue.start_next(now, |_| false).is_some());
         queue.request(&demo, Urgent, now);
-        assert_eq!(queue.start_next(now), None, "it is still running");
+        assert_eq!(queue.start_next(now, |_| false), None, "it is still running");
         queue.finish(&demo, Some((delay, Background)), now);
-        assert!(queue.next_timer().is_none() && queue.start_next(now).is_some());
+        assert!(queue.next_timer().is_none() && queue.start_next(now, |_| false).is_some());
         queue.finish(&demo, Some((delay, Background)), now);
-        assert!(queue.start_next(now).is_none() && queue.start_next(now + delay).is_some());
+        assert!(
+            queue.start_next(now, |_| false).is_none()
+                && queue.start_next(now + delay, |_| false).is_some()
+        );
         queue.finish(&demo, None, now);
         assert!(
             queue.cluster_count() == 0 && queue.namespaces.is_empty() && queue.counts.is_empty()
         );
+    }
+
+    #[test]
+    fn an_edit_starts_while_slow_reactions_to_pod_changes_fill_the_queue() {
+        for namespaces in [1, 1000] {
+            let (mut queue, now) = (FairQueue::default(), Instant::now());
+            (0..1000).for_each(|name| queue.request(&key(name % namespaces, name), Urgent, now));
+            start_all(&mut queue, now);
+            queue.request(&key(0, "edited"), Edit, now);
+            assert_eq!(start_all(&mut queue, now), [key(0, "edited")]);
+        }
+    }
+
+    #[test]
+    fn clusters_that_are_down_leave_slots_for_the_repair_of_another() {
+        let (mut queue, now) = (FairQueue::default(), Instant::now());
+        (0..1000).for_each(|namespace| queue.request(&key(namespace, "down"), Urgent, now));
+        queue.request(&key(0, "degraded"), Urgent, now);
+        let started: Vec<_> = from_fn(|| queue.start_next(now, |it| it.1 == "down")).collect();
+        assert_eq!(started.len(), MAX_RUNNING / 2 + 1);
+        assert!(started.contains(&key(0, "degraded")));
+        assert_eq!(queue.backlog().0, 1000 - MAX_RUNNING / 2);
     }
 }

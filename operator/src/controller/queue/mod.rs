@@ -63,16 +63,18 @@ impl WorkQueue {
         self.lock().load_seen_by(namespace)
     }
 
-    /// Calls `reconcile` for each cluster that is due. After `shutdown`, only waits for the running calls.
+    /// Calls `reconcile` for each cluster that is due. After `shutdown`, only waits for the running calls. For
+    /// `is_down`, see [`FairQueue::start_next`].
     pub(super) async fn run<F: Future<Output = Requeue>>(
         &self,
         gauges: &QueueGauges,
         reconcile: impl Fn(ClusterKey) -> F,
+        is_down: impl Fn(&ClusterKey) -> bool,
         shutdown: impl Future<Output = ()>,
     ) {
         let (mut running, mut shutdown) = (FuturesUnordered::new(), pin!(shutdown));
         loop {
-            while let Some(key) = self.start_next() {
+            while let Some(key) = self.start_next(&is_down) {
                 let (began, work) = (Instant::now(), reconcile(key.clone()));
                 running.push(async move { (key, work.await.delay_and_priority(began.elapsed())) });
             }
@@ -90,8 +92,8 @@ impl WorkQueue {
         running.for_each(|_| async {}).await;
     }
 
-    fn start_next(&self) -> Option<ClusterKey> {
-        self.lock().start_next(Instant::now())
+    fn start_next(&self, is_down: impl Fn(&ClusterKey) -> bool) -> Option<ClusterKey> {
+        self.lock().start_next(Instant::now(), is_down)
     }
 
     fn lock(&self) -> MutexGuard<'_, FairQueue> {

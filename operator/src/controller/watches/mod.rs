@@ -217,7 +217,8 @@ impl<'a> WatchBuilder<'a> {
     /// Returns the cache of EtcdClusters, with all clusters of a namespace in the group `""`.
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
         let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
-        let (mut triggers, policy) = (Triggers::new(&self.queue), self.options.policy.clone());
+        let (mut triggers, policy) =
+            (Triggers::for_edits(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
         let events = self.custom_resource_events::<EtcdCluster>(Need::Required).map(move |event| {
             let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));

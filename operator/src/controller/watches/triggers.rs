@@ -19,12 +19,19 @@ const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 /// Requests the reconciles for the events of one watch.
 pub(super) struct Triggers {
     queue: WorkQueue,
+    /// The priority of a change to a single object.
+    priority: Priority,
     listed: BTreeSet<ClusterKey>,
 }
 
 impl Triggers {
     pub(super) fn new(queue: &WorkQueue) -> Self {
-        Self { queue: queue.clone(), listed: BTreeSet::new() }
+        Self { queue: queue.clone(), priority: Priority::Urgent, listed: BTreeSet::new() }
+    }
+
+    /// Returns the triggers for the watch of the EtcdClusters themselves.
+    pub(super) fn for_edits(queue: &WorkQueue) -> Self {
+        Self { priority: Priority::Edit, ..Self::new(queue) }
     }
 
     /// Requests reconciles of the clusters that `affected` returns for the event's object. Call it after the cache has
@@ -36,7 +43,7 @@ impl Triggers {
     ) -> BTreeSet<ClusterKey> {
         let (clusters, priority) = match event {
             Event::Apply(object) | Event::Delete(object) => {
-                (affected(object).into_iter().collect(), Priority::Urgent)
+                (affected(object).into_iter().collect(), self.priority)
             }
             Event::InitApply(object) => {
                 self.listed.extend(affected(object));
