@@ -347,7 +347,7 @@ fn options_from_flags(
             .or_else(|| pod_namespace(&mounted, Some(lease_namespace.clone()))),
         namespace: flags.namespace,
         domain: resolve_cluster_domain(flags.cluster_domain),
-        leadership: flags.leader_election.then(|| LeaderElectionConfig {
+        leadership: flags.leader_election.then_some(LeaderElectionConfig {
             namespace: lease_namespace,
             name: lease_name,
             identity,

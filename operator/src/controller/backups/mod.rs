@@ -146,14 +146,11 @@ async fn reconcile(
     let namespace = backup.namespace().unwrap_or_default();
     context.filled.clone().await?;
     let name = &backup.spec.cluster_ref.name;
+    let is_finished = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
     let Some(_permit) = context.shard.work_permit((namespace.clone(), name.clone())) else {
         // The cluster may move to this shard before the backup is finished.
-        let is_finished = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
-        return Ok(if is_finished {
-            Requeue::await_change()
-        } else {
-            Requeue::requeue(RETRY_DELAY)
-        });
+        let retry = (!is_finished).then_some(RETRY_DELAY);
+        return Ok(retry.map_or_else(Requeue::await_change, Requeue::requeue));
     };
     let written = context.clusters.get(&ObjectRef::new(name).within(&namespace));
     let set = context.stores.stateful_set(name, &namespace);
@@ -189,8 +186,7 @@ async fn reconcile(
         }
     }
     let mut backup = backup;
-    if step.status.phase.is_final() && !backup.status.as_ref().is_some_and(|it| it.phase.is_final())
-    {
+    if step.status.phase.is_final() && !is_finished {
         backup = context.finalize_backup(backup, &step).await?;
     }
     let is_written = backup.status.as_ref() == Some(&step.status);

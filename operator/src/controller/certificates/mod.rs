@@ -306,8 +306,8 @@ impl CertificateReconciler<'_> {
             let gateway = next.gateway;
             next = ActiveCertificates { changed: target.now, gateway, ..before.clone() };
         }
-        let settled = before.as_ref() == Some(&next) && target.members_know && problem.is_none();
-        let settled = settled && !is_awaited;
+        let is_unchanged = before.as_ref() == Some(&next);
+        let settled = is_unchanged && target.members_know && problem.is_none() && !is_awaited;
         let are_known = target.members_know && before.is_some();
         let useless =
             if are_known { BTreeSet::new() } else { self.unusable_trust_bundles(&next).await? };
@@ -315,21 +315,19 @@ impl CertificateReconciler<'_> {
         if let Some(state) = &mut certificates.state {
             state.note = self.certificate_advice(tls, own.as_ref(), policy, &signers);
         }
-        if before.as_ref() != Some(&next) {
+        if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let target = render::active_certificates_secret(self.desired, &next, name);
             self.create_or_update(kept.as_ref(), target).await?;
-            let (cluster, namespace) = (&identity.name, &identity.namespace);
-            info!(namespace, cluster, "certificates changed");
+            info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
         let published = self.publish_certificates(&next, &signers).await?;
         let settled = settled && published.without.is_empty();
         certificates.users_without = published.without;
-        let is_lasting = settled && is_stable_without_polling(&next, &target, policy);
-        Ok((
-            certificates,
-            if is_lasting { Stability::Lasting } else { Stability::from_settled(settled) },
-        ))
+        if settled && is_stable_without_polling(&next, &target, policy) {
+            return Ok((certificates, Stability::Lasting));
+        }
+        Ok((certificates, Stability::from_settled(settled)))
     }
 
     /// Keeps using the certificates `in_use` while TLS is being disabled. They are settled once all running members
