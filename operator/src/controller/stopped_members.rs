@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{StreamExt, stream::FuturesUnordered};
 use kube::ResourceExt;
 use tokio::{
-    sync::mpsc::UnboundedReceiver,
+    sync::{Semaphore, mpsc::UnboundedReceiver},
     time::{Instant, sleep, timeout},
 };
 
@@ -36,6 +36,9 @@ const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum number of clusters whose status is written at once. An outage stops the members of thousands of
+/// clusters, and their reports would otherwise queue up in front of every reconcile's API requests.
+const MAX_CONCURRENT_REPORTS: usize = 16;
 
 /// Marks stopped members in a cluster's status whenever its pods change. `touched` yields these clusters. They are
 /// handled concurrently, so that a blocked request for one cluster does not delay the others.
@@ -43,6 +46,7 @@ pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
     mut touched: UnboundedReceiver<ClusterKey>,
 ) {
+    let slots = Semaphore::new(MAX_CONCURRENT_REPORTS);
     let mut checks = FuturesUnordered::new();
     // For each running check: whether the pods have changed again since it started.
     let mut running = BTreeMap::new();
@@ -53,13 +57,13 @@ pub(super) async fn report_stopped_members(
                 let is_running = running.contains_key(&cluster);
                 running.insert(cluster.clone(), is_running);
                 if !is_running {
-                    checks.push(sync_status_with_pods(&context, cluster));
+                    checks.push(sync_status_with_pods(&context, &slots, cluster));
                 }
             }
             Some(cluster) = checks.next() => {
                 if running.remove(&cluster) == Some(true) {
                     running.insert(cluster.clone(), false);
-                    checks.push(sync_status_with_pods(&context, cluster));
+                    checks.push(sync_status_with_pods(&context, &slots, cluster));
                 }
             }
             else => std::future::pending().await,
@@ -68,11 +72,16 @@ pub(super) async fn report_stopped_members(
 }
 
 /// Updates a cluster's status until it reflects the state of its pods.
-async fn sync_status_with_pods(context: &ReconcileContext, cluster: ClusterKey) -> ClusterKey {
+async fn sync_status_with_pods(
+    context: &ReconcileContext,
+    slots: &Semaphore,
+    cluster: ClusterKey,
+) -> ClusterKey {
     let (mut pause, mut limit, mut outage) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
     let mut reported = None;
     loop {
         sleep(pause).await;
+        let _slot = slots.acquire().await;
         let Some(_permit) = context.shard.work_permit(cluster.clone()) else { return cluster };
         let Some(seen) = context.shard.cached_cluster(&cluster) else { return cluster };
         // Members stop whether or not the spec is valid.
