@@ -382,3 +382,35 @@ fn backups_with_the_same_schedule_start_at_different_times() {
         assert!(seconds.len() >= 4, "{seconds:?}");
     });
 }
+
+#[test]
+fn maintenance_windows_that_never_open_are_reported() {
+    simulate_fleet(async |fleet| {
+        let _operator = fleet.start_operator(operator_options());
+        let windows = vec![json!({"schedule": "0 2 31 6 *", "duration": "1h"}); 32];
+        fleet.create_cluster(SHOP, json!({"size": 0, "maintenance": {"windows": windows}}));
+        fleet
+            .until("the cluster has a status", || fleet.status(SHOP)["conditions"].is_array())
+            .await;
+        let status = fleet.status(SHOP).to_string();
+        assert!(status.contains("never fires"), "{status}");
+    });
+}
+
+#[test]
+fn only_the_user_beyond_the_limit_is_rejected() {
+    simulate_fleet(async |fleet| {
+        let _operator = fleet.start_operator(operator_options());
+        fleet.start_clusters(&[SHOP], json!({"size": 1})).await;
+        let spec = json!({"spec": {"clusterRef": {"name": SHOP.1}, "permissions": []}});
+        for number in 0..=1000 {
+            fleet.create(USER, (SHOP.0, &format!("user-{number:04}")), spec.clone());
+        }
+        let reason =
+            |name| fleet.get(USER, (SHOP.0, name))["status"]["conditions"][0]["reason"].clone();
+        let is_answered = || !reason("user-0999").is_null() && !reason("user-1000").is_null();
+        fleet.until("the last users have a status", is_answered).await;
+        assert_eq!(reason("user-0999"), "ClientCertificatesRequired");
+        assert_eq!(reason("user-1000"), "TooManyUsers");
+    });
+}
