@@ -50,6 +50,20 @@ pub trait Dial: Send + Sync {
         let _ = (host, port, path);
         Box::pin(std::future::ready(Err(failed)))
     }
+
+    /// Like [`Self::page`], over a connection on which `tls` has performed its handshake. The operator uses this method
+    /// to check the members of a cluster that it joins. The default implementation always fails.
+    fn page_over_tls(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+        tls: &TlsClient,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
+        let failed = HttpGetError::Connect(ErrorKind::Unsupported.into());
+        let _ = (host, port, path, tls);
+        Box::pin(std::future::ready(Err(failed)))
+    }
 }
 
 /// Source of wall-clock time, for human-readable timestamps.
