@@ -242,6 +242,22 @@ impl Dial for WorldDialer {
             http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
+
+    fn page_over_tls(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+        tls: &TlsClient,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
+        let connector = self.world.connector(self.host).with_timeout(CONNECT_TIMEOUT);
+        let (host, path, tls) = (host.to_owned(), path.to_owned(), tls.clone());
+        Box::pin(async move {
+            let stream = connector.connect(&host, port).await.map_err(HttpGetError::Connect)?;
+            let stream = tls.handshake(stream).await.map_err(HttpGetError::Connect)?;
+            http_get::http_get(TokioIo::new(stream), &host, &path).await
+        })
+    }
 }
 
 /// Adapts the world's clock to the operator's `Clock` trait.
