@@ -16,6 +16,7 @@ mod kinds;
 mod metadata;
 mod names;
 pub(crate) mod quantity;
+mod rbac;
 mod registry;
 pub mod resource;
 mod server;

@@ -14,6 +14,7 @@ use super::{
     admission::{add_ons::AdmissionAddOns, outage::WriteOutage},
     crds::queue::CrdQueue,
     kinds::system_classes,
+    rbac::RbacState,
     registry::Registry,
     resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},
     storage::store::{CreateDeleteCounts, Store},
@@ -40,6 +41,7 @@ pub struct ApiServer {
     pub(super) crd_queue: CrdQueue,
     pub(super) add_ons: AdmissionAddOns,
     pub(super) outages: Vec<WriteOutage>,
+    pub(super) rbac: RbacState,
     calls: BTreeMap<(String, String), u64>,
 }
 
@@ -62,6 +64,7 @@ impl ApiServer {
             crd_queue: CrdQueue::default(),
             add_ons: AdmissionAddOns::default(),
             outages: Vec::new(),
+            rbac: RbacState::default(),
             calls: BTreeMap::new(),
         };
         let namespaces = ["default", "kube-node-lease", "kube-public", "kube-system"];
@@ -96,6 +99,7 @@ impl ApiServer {
             crd_queue: CrdQueue::default(),
             add_ons: self.add_ons,
             outages: Vec::new(),
+            rbac: self.rbac.clone(),
             calls: BTreeMap::new(),
         }
     }

@@ -10,14 +10,14 @@ use serde_json::{Map, Value, json};
 
 use super::{
     client::{ApiResult, ControllerClient},
-    object::{Meta, ObjectKey, set_condition, timestamp_from_json},
+    object::{Meta, ObjectKey, Owner, set_condition, timestamp_from_json},
     pods,
     queue::{Controller, Requeue},
     selector,
 };
 use crate::api::{
     ApiServer, ObjectChange,
-    resource::{POD_DISRUPTION_BUDGETS, PODS, STATEFUL_SETS},
+    resource::{DEPLOYMENTS, POD_DISRUPTION_BUDGETS, PODS, REPLICA_SETS, STATEFUL_SETS},
 };
 pub use crate::compat::controllers_disruption::*;
 
@@ -109,21 +109,28 @@ fn resolve_int_or_percent(value: &Value, total: i64) -> i64 {
     value.as_i64().or_else(|| percent().map(|percent| (percent * total + 99) / 100)).unwrap_or(0)
 }
 
-/// Returns the sum of the desired replicas of the StatefulSets that own these pods.
+/// Returns the sum of the desired replicas of the workloads that own these pods.
 fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, String> {
     let mut scales = BTreeMap::new();
     for pod in pods {
         let no_owner = || format!("found no controller ref for pod {:?}", pod.name());
         let owner = pod.controller().ok_or_else(no_owner)?;
-        if owner.kind != "StatefulSet" {
-            return Err(format!("not modelled: the scale of a {}", owner.kind));
+        let mut workload = find_workload(api, pod.namespace(), &owner)?;
+        if let Some(owner) = workload.controller().filter(|it| it.kind == DEPLOYMENTS.kind) {
+            workload = find_workload(api, pod.namespace(), &owner)?;
         }
-        let set = api.get(&STATEFUL_SETS, pod.namespace(), &owner.name);
-        let set = set.filter(|set| set.uid() == owner.uid);
-        let set = set.ok_or_else(|| format!("statefulsets.apps {:?} not found", owner.name))?;
-        scales.insert(owner.uid, set["spec"]["replicas"].as_i64().unwrap_or(1));
+        let replicas = workload["spec"]["replicas"].as_i64().unwrap_or(1);
+        scales.insert(workload.uid().to_owned(), replicas);
     }
     Ok(scales.values().sum())
+}
+
+fn find_workload(api: &ApiServer, namespace: &str, owner: &Owner) -> Result<Arc<Value>, String> {
+    let r =
+        [&STATEFUL_SETS, &REPLICA_SETS, &DEPLOYMENTS].into_iter().find(|r| r.kind == owner.kind);
+    let r = r.ok_or_else(|| format!("not modelled: the scale of a {}", owner.kind))?;
+    let found = api.get(r, namespace, &owner.name).filter(|found| found.uid() == owner.uid);
+    found.ok_or_else(|| format!("{r} {:?} not found", owner.name))
 }
 
 /// Returns the entries of a PodDisruptionBudget's `disruptedPods`, without those that have expired or whose pod is

@@ -1,20 +1,25 @@
-//! Warns that Deployments, Jobs and ReplicaSets are not simulated, by recording an Event on each one. The API server
-//! accepts these objects, but no controller creates their pods.
+//! Records a `NotModelled` warning on each Job that uses a feature that the Job controller lacks. The API server
+//! accepts such a Job, but no controller creates its pods.
+
+use serde_json::Value;
 
 use super::{
     client::{ApiResult, ControllerClient},
     object::ObjectKey,
     queue::{Controller, Requeue},
 };
-use crate::api::{
-    ApiServer, ObjectChange, Resource,
-    resource::{DEPLOYMENTS, JOBS, REPLICA_SETS},
-};
+use crate::api::{ApiServer, ObjectChange, resource::JOBS};
 pub use crate::compat::controllers_unmodelled::*;
 
-const UNMODELLED_KINDS: [&Resource; 3] = [&DEPLOYMENTS, &JOBS, &REPLICA_SETS];
+/// Returns the first setting of a Job that the simulation does not implement. All of them are immutable.
+pub(super) fn unmodelled_job_feature(job: &Value) -> Option<&'static str> {
+    let spec = &job["spec"];
+    let fields = ["podFailurePolicy", "successPolicy", "backoffLimitPerIndex"];
+    let indexed = (spec["completionMode"] == "Indexed").then_some("completionMode: Indexed");
+    indexed.or_else(|| fields.into_iter().find(|field| !spec[field].is_null()))
+}
 
-/// A controller that records a `NotModelled` warning on objects that have no simulated controller.
+/// A controller that records a `NotModelled` warning on objects that no simulated controller can run.
 #[derive(Debug, Default)]
 pub struct UnmodelledKindWarner;
 
@@ -24,8 +29,8 @@ impl Controller for UnmodelledKindWarner {
     }
 
     fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
-        let new = change.previous.is_none() && !change.deleted;
-        if new && UNMODELLED_KINDS.iter().any(|kind| change.is_for_resource(kind)) {
+        let is_new_job = change.previous.is_none() && change.is_for_resource(&JOBS);
+        if is_new_job && unmodelled_job_feature(&change.object).is_some() {
             vec![ObjectKey::from_object(&change.object)]
         } else {
             Vec::new()
@@ -33,14 +38,11 @@ impl Controller for UnmodelledKindWarner {
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        for kind in UNMODELLED_KINDS {
-            if let Some(object) = cluster.get(kind, &key.namespace, &key.name) {
-                let message = format!(
-                    "not modelled: this simulation has no controller for {}; use a StatefulSet or plain pods",
-                    kind.plural
-                );
-                cluster.record_warning(&object, "NotModelled", &message);
-            }
+        if let Some(job) = cluster.get(&JOBS, &key.namespace, &key.name)
+            && let Some(feature) = unmodelled_job_feature(&job)
+        {
+            let message = format!("not modelled: a Job with {feature}; it gets no pods");
+            cluster.record_warning(&job, "NotModelled", &message);
         }
         Ok(Requeue::No)
     }

@@ -1,12 +1,209 @@
-//! The Job kind. Jobs are stored but never run. It exists so that operators that watch Jobs do not exit on startup.
+//! The Job kind: defaults, the generated selector, validation and table columns.
 
-use super::{Kind, workload};
-use crate::api::Resource;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{
+    Kind, age, check_not_negative, check_value_is_one_of, ensure_object, format_labels, pod,
+    set_if_empty, warnings, workload,
+};
+use crate::{
+    api::{Resource, StatusCause},
+    object::{Meta, ensure_object_at, timestamp_from_json},
+    selector::selects,
+};
 
 pub static JOBS: Resource = Resource::from_built_in_kind(&Kind {
     id: "jobs.batch",
     api: ("batch", "v1"),
     names: ["jobs", "job", "Job"],
     scale: false,
+    orphan_warning: Some(
+        "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background \
+         to remove them or set propagationPolicy=Orphan to suppress this warning",
+    ),
+    default: set_defaults,
+    prepare_create,
+    validate,
+    validate_update,
+    warn: warnings::template_warnings,
+    columns: &[
+        ("Name", 0),
+        ("Status", 0),
+        ("Completions", 0),
+        ("Duration", 0),
+        ("Age", 0),
+        ("Containers", 1),
+        ("Images", 1),
+        ("Selector", 1),
+    ],
+    cells: table_cells,
     ..workload::WORKLOAD_KIND_DEFAULTS
 });
+
+const UID_LABEL: &str = "batch.kubernetes.io/controller-uid";
+
+fn set_defaults(job: &mut Value) {
+    let spec = ensure_object(&mut job["spec"]);
+    if !spec.contains_key("parallelism") {
+        set_if_empty(spec, "completions", 1);
+    }
+    set_if_empty(spec, "parallelism", 1);
+    let limit = if spec.contains_key("backoffLimitPerIndex") { i32::MAX } else { 6 };
+    set_if_empty(spec, "backoffLimit", limit);
+    set_if_empty(spec, "completionMode", "NonIndexed");
+    set_if_empty(spec, "suspend", false);
+    set_if_empty(spec, "manualSelector", false);
+    let policy =
+        if spec.contains_key("podFailurePolicy") { "Failed" } else { "TerminatingOrFailed" };
+    set_if_empty(spec, "podReplacementPolicy", policy);
+    pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
+    let labels = &job["spec"]["template"]["metadata"]["labels"];
+    if labels.is_object() && job["metadata"]["labels"].is_null() {
+        job["metadata"]["labels"] = labels.clone();
+    }
+}
+
+/// Returns the labels that identify the pods of a Job without `manualSelector`.
+fn generated_labels(job: &Value) -> [(&'static str, String); 4] {
+    let labels = [
+        ("controller-uid", job.uid()),
+        ("job-name", job.name()),
+        (UID_LABEL, job.uid()),
+        ("batch.kubernetes.io/job-name", job.name()),
+    ];
+    labels.map(|(key, value)| (key, value.to_owned()))
+}
+
+fn prepare_create(job: &mut Value) {
+    job["status"] = json!({});
+    if job["spec"]["manualSelector"] == true {
+        return;
+    }
+    let shares_labels = job["metadata"]["labels"] == job["spec"]["template"]["metadata"]["labels"];
+    let (uid, generated) = (job.uid().to_owned(), generated_labels(job));
+    let labels = ensure_object_at(job, &["spec", "template", "metadata", "labels"]);
+    for (key, value) in generated {
+        set_if_empty(labels, key, value);
+    }
+    if shares_labels {
+        job["metadata"]["labels"] = labels.clone().into();
+    }
+    set_if_empty(ensure_object_at(job, &["spec", "selector", "matchLabels"]), UID_LABEL, uid);
+}
+
+fn validate(job: &Value) -> Vec<StatusCause> {
+    let spec = &job["spec"];
+    let mut causes = Vec::new();
+    if spec["manualSelector"] != true && spec["selector"].is_object() {
+        check_generated_selector(job, &mut causes);
+    }
+    let numbers = [
+        "parallelism",
+        "completions",
+        "activeDeadlineSeconds",
+        "backoffLimit",
+        "ttlSecondsAfterFinished",
+    ];
+    for field in numbers {
+        check_not_negative(&spec[field], &format!("spec.{field}"), &mut causes);
+    }
+    let modes = ["NonIndexed", "Indexed"];
+    check_value_is_one_of(&spec["completionMode"], "spec.completionMode", &modes, &mut causes);
+    let (at, policies) = ("spec.podReplacementPolicy", ["Failed", "TerminatingOrFailed"]);
+    check_value_is_one_of(&spec["podReplacementPolicy"], at, &policies, &mut causes);
+    workload::check_template_contents(spec, &mut causes);
+    if spec["template"]["spec"]["restartPolicy"] == "Always" {
+        let why = r#"valid values: "OnFailure", "Never""#;
+        causes.push(StatusCause::required("spec.template.spec.restartPolicy", why));
+    }
+    workload::check_selector(spec, None, &mut causes);
+    causes
+}
+
+fn check_generated_selector(job: &Value, causes: &mut Vec<StatusCause>) {
+    let (selector, labels) =
+        (&job["spec"]["selector"], &job["spec"]["template"]["metadata"]["labels"]);
+    let mut expected = json!({});
+    for (key, value) in generated_labels(job) {
+        let at = format!("spec.template.metadata.labels[{key}]");
+        let why = format!("must be '{value}'");
+        match labels[key].as_str() {
+            None => causes.push(StatusCause::required(at, why)),
+            Some(given) if given != value => causes.push(StatusCause::invalid(at, labels, why)),
+            Some(_) => {}
+        }
+        expected[key] = value.into();
+    }
+    if !selects(selector, &expected) {
+        causes.push(StatusCause::invalid(
+            "spec.selector",
+            selector,
+            "`selector` not auto-generated",
+        ));
+    }
+}
+
+fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
+    let immutable = [
+        "completions",
+        "selector",
+        "template",
+        "completionMode",
+        "podFailurePolicy",
+        "backoffLimitPerIndex",
+        "managedBy",
+        "successPolicy",
+    ];
+    let never_started = live["spec"]["suspend"] == true && live["status"]["startTime"].is_null();
+    let is_changed = |field: &&str| {
+        let (new, old) = (&job["spec"][field], &live["spec"][field]);
+        match *field {
+            "template" if never_started => without_scheduling(new) != without_scheduling(old),
+            _ => new != old,
+        }
+    };
+    let cause = |field: &str| {
+        StatusCause::invalid(format!("spec.{field}"), &job["spec"][field], "field is immutable")
+    };
+    immutable.into_iter().filter(is_changed).map(cause).collect()
+}
+
+/// Returns a pod template without the fields that may change while a suspended Job has never started.
+fn without_scheduling(template: &Value) -> Value {
+    let mut template = template.clone();
+    for (path, fields) in [
+        (&["metadata"][..], &["labels", "annotations"][..]),
+        (&["spec"], &["nodeSelector", "tolerations", "schedulingGates"]),
+        (&["spec", "affinity"], &["nodeAffinity"]),
+    ] {
+        ensure_object_at(&mut template, path).retain(|field, _| !fields.contains(&field.as_str()));
+    }
+    template
+}
+
+fn table_cells(now: Timestamp, job: &Value) -> Vec<Value> {
+    let (spec, status) = (&job["spec"], &job["status"]);
+    let holds = |kinds: &[&'static str]| kinds.iter().copied().find(|it| job.condition_is_true(it));
+    let state = holds(&["Complete", "Failed"])
+        .or(job.is_terminating().then_some("Terminating"))
+        .or(holds(&["Suspended", "FailureTarget", "SuccessCriteriaMet"]));
+    let succeeded = status["succeeded"].as_i64().unwrap_or(0);
+    let completions = match (spec["completions"].as_i64(), spec["parallelism"].as_i64()) {
+        (None, Some(parallelism @ 2..)) => format!("{succeeded}/1 of {parallelism}"),
+        (completions, _) => format!("{succeeded}/{}", completions.unwrap_or(1)),
+    };
+    let end = timestamp_from_json(&status["completionTime"]).unwrap_or(now);
+    let duration = timestamp_from_json(&status["startTime"])
+        .map(|start| age::format_duration(end.duration_since(start).as_secs()));
+    let mut cells = vec![
+        job.name().into(),
+        state.unwrap_or("Running").into(),
+        completions.into(),
+        duration.unwrap_or_default().into(),
+        age::age_cell(now, job),
+    ];
+    cells.extend(workload::container_and_image_cells(job));
+    cells.push(format_labels(&spec["selector"]["matchLabels"]).into());
+    cells
+}

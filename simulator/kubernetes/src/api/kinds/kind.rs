@@ -30,6 +30,8 @@ pub(crate) struct Kind {
     pub status: bool,
     pub scale: bool,
     pub generation: bool,
+    /// Whether a change of annotations also increments `metadata.generation`.
+    pub annotations_raise_generation: bool,
     pub unconditional_update: bool,
     pub returns_deleted: bool,
 
@@ -42,6 +44,8 @@ pub(crate) struct Kind {
     /// Whether a cluster-scoped kind supports `deletecollection`. Namespaced kinds always do.
     pub delete_collection: bool,
     pub undeletable: &'static [&'static str],
+    /// Set if a delete without a `propagationPolicy` orphans the dependents. The client then gets this warning.
+    pub orphan_warning: Option<&'static str>,
     pub deprecation: Option<&'static str>,
     /// The prefix of this kind's keys in a real API server's etcd. Empty if the prefix is just the plural name.
     pub etcd_prefix: &'static str,
@@ -118,6 +122,7 @@ impl Kind {
         status: false,
         scale: false,
         generation: false,
+        annotations_raise_generation: false,
         unconditional_update: true,
         returns_deleted: false,
         subresources: &[],
@@ -125,6 +130,7 @@ impl Kind {
         created_by_update: false,
         delete_collection: true,
         undeletable: &[],
+        orphan_warning: None,
         deprecation: None,
         etcd_prefix: "",
         view: None,

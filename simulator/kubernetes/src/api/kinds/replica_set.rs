@@ -5,7 +5,7 @@ use std::borrow::Cow::Borrowed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, workload};
+use super::{Kind, age, ensure_object, format_labels, pod, set_if_empty, warnings, workload};
 use crate::{api::Resource, object::Meta};
 
 pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&Kind {
@@ -20,6 +20,8 @@ pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&Kind {
     prepare_create: |set| set["status"] = json!({"replicas": 0}),
     validate: workload::validate_workload_spec,
     validate_update: workload::check_selector_unchanged,
+    validate_status: workload::validate_replica_counts,
+    warn: warnings::template_warnings,
     selectable: &["status.replicas"],
     columns: &[
         ("Name", 0),

@@ -1,11 +1,11 @@
-//! The Role and ClusterRole resources. They are stored but not enforced: every request is allowed.
+//! The Role and ClusterRole resources. The `rbac` module enforces them.
 
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::Kind;
+use super::{Kind, array_items};
 use crate::{
-    api::{Resource, names},
+    api::{Resource, StatusCause, names},
     object::Meta,
 };
 
@@ -26,10 +26,43 @@ const ROLE_KIND_DEFAULTS: Kind = Kind {
     api: ("rbac.authorization.k8s.io", "v1"),
     created_by_update: true,
     check_name: names::check_name_is_path_segment,
+    validate,
     columns: &[("Name", 0), ("Created At", 0)],
     cells: table_cells,
     ..Kind::DEFAULTS
 };
+
+fn validate(role: &Value) -> Vec<StatusCause> {
+    let mut causes = Vec::new();
+    for (index, rule) in array_items(&role["rules"]).enumerate() {
+        let at = |field: &str| format!("rules[{index}].{field}");
+        let has = |field: &str| array_items(&rule[field]).next().is_some();
+        if !has("verbs") {
+            causes
+                .push(StatusCause::required(at("verbs"), "verbs must contain at least one value"));
+        }
+        if has("nonResourceURLs") {
+            let invalid =
+                |why| StatusCause::invalid(at("nonResourceURLs"), &rule["nonResourceURLs"], why);
+            if role["kind"] == "Role" {
+                causes.push(invalid("namespaced rules cannot apply to non-resource URLs"));
+            }
+            if has("apiGroups") || has("resources") || has("resourceNames") {
+                causes.push(invalid(
+                    "rules cannot apply to both regular resources and non-resource URLs",
+                ));
+            }
+            continue;
+        }
+        for (field, item) in [("apiGroups", "api group"), ("resources", "resource")] {
+            if !has(field) {
+                let why = format!("resource rules must supply at least one {item}");
+                causes.push(StatusCause::required(at(field), why));
+            }
+        }
+    }
+    causes
+}
 
 pub(super) fn table_cells(_: Timestamp, object: &Value) -> Vec<Value> {
     let created = object.text("/metadata/creationTimestamp");

@@ -4,11 +4,11 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, ensure_object, object_field_mut, objects_in_list_field_mut,
-    set_if_empty,
+    Kind, age, array_items, check_value_is_one_of, ensure_object, object_field_mut,
+    objects_in_list_field_mut, set_if_empty,
 };
 use crate::{
-    api::{Resource, names},
+    api::{Resource, StatusCause, names},
     object::Meta,
 };
 
@@ -32,6 +32,8 @@ const BINDING_KIND_DEFAULTS: Kind = Kind {
     created_by_update: true,
     check_name: names::check_name_is_path_segment,
     default: set_defaults,
+    validate,
+    validate_update,
     columns: &[
         ("Name", 0),
         ("Role", 0),
@@ -54,6 +56,49 @@ fn set_defaults(binding: &mut Value) {
             set_if_empty(subject, "apiGroup", RBAC_GROUP);
         }
     }
+}
+
+fn validate(binding: &Value) -> Vec<StatusCause> {
+    let (role, is_namespaced) = (&binding["roleRef"], binding["kind"] == "RoleBinding");
+    let mut causes = Vec::new();
+    check_value_is_one_of(&role["apiGroup"], "roleRef.apiGroup", &[RBAC_GROUP], &mut causes);
+    let kinds: &[&str] = if is_namespaced { &["Role", "ClusterRole"] } else { &["ClusterRole"] };
+    check_value_is_one_of(&role["kind"], "roleRef.kind", kinds, &mut causes);
+    if role.text("/name").is_empty() {
+        causes.push(StatusCause::required("roleRef.name", ""));
+    }
+    for (index, subject) in array_items(&binding["subjects"]).enumerate() {
+        let at = |field: &str| format!("subjects[{index}].{field}");
+        if subject.text("/name").is_empty() {
+            causes.push(StatusCause::required(at("name"), ""));
+        }
+        let group = match subject.text("/kind") {
+            "ServiceAccount" => "",
+            "User" | "Group" => RBAC_GROUP,
+            other => {
+                let known = ["ServiceAccount", "User", "Group"];
+                causes.push(StatusCause::unsupported(at("kind"), other, &known));
+                continue;
+            }
+        };
+        check_value_is_one_of(&subject["apiGroup"], &at("apiGroup"), &[group], &mut causes);
+        if group.is_empty() && !is_namespaced && subject.text("/namespace").is_empty() {
+            causes.push(StatusCause::required(at("namespace"), ""));
+        }
+    }
+    causes
+}
+
+fn validate_update(binding: &Value, live: &Value) -> Vec<StatusCause> {
+    let role = &binding["roleRef"];
+    if *role == live["roleRef"] {
+        return Vec::new();
+    }
+    let shown = format!(
+        "{{\"APIGroup\":{},\"Kind\":{},\"Name\":{}}}",
+        role["apiGroup"], role["kind"], role["name"]
+    );
+    vec![StatusCause::invalid("roleRef", shown, "cannot change roleRef")]
 }
 
 fn table_cells(now: Timestamp, binding: &Value) -> Vec<Value> {

@@ -101,7 +101,7 @@ fn validate(set: &Value) -> Vec<StatusCause> {
     if let Some(why) = names::check_dns_label(service).filter(|_| !service.is_empty()) {
         causes.push(StatusCause::invalid_string_value("spec.serviceName", service, why));
     }
-    workload::check_selector(spec, "empty selector is invalid for statefulset", &mut causes);
+    workload::check_selector(spec, Some("empty selector is invalid for statefulset"), &mut causes);
     workload::check_pod_template(&spec_for_template_validation(spec), &mut causes);
     for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         if claim["metadata"]["name"].as_str().is_none_or(str::is_empty) {

@@ -26,9 +26,13 @@ pub(super) fn pod_warnings(pod: &Value) -> Vec<String> {
     bad_name.into_iter().chain(pod_spec_warnings(&pod["spec"], "spec")).collect()
 }
 
+pub(super) fn template_warnings(workload: &Value) -> Vec<String> {
+    pod_spec_warnings(&workload["spec"]["template"]["spec"], "spec.template.spec")
+}
+
 pub(super) fn stateful_set_warnings(set: &Value) -> Vec<String> {
     let spec = &set["spec"];
-    let mut warnings = pod_spec_warnings(&spec["template"]["spec"], "spec.template.spec");
+    let mut warnings = template_warnings(set);
     for (index, claim) in array_items(&spec["volumeClaimTemplates"]).enumerate() {
         let at = format!("spec.volumeClaimTemplates[{index}]");
         warnings.extend(claim_warnings(&claim["spec"], &at));

@@ -1,4 +1,4 @@
-//! Validation and table helpers shared by StatefulSets, Deployments and ReplicaSets.
+//! Validation and table helpers shared by StatefulSets, Deployments, ReplicaSets and Jobs.
 //!
 //! Invariants: the selector matches the labels of the pod template.
 
@@ -26,17 +26,23 @@ pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
     let spec = &deployment["spec"];
     let mut causes = Vec::new();
     check_not_negative(&spec["replicas"], "spec.replicas", &mut causes);
-    check_selector(spec, "empty selector is invalid for deployment", &mut causes);
+    check_not_negative(&spec["minReadySeconds"], "spec.minReadySeconds", &mut causes);
+    check_selector(spec, Some("empty selector is invalid for deployment"), &mut causes);
     check_pod_template(spec, &mut causes);
+    if !spec["template"]["spec"]["activeDeadlineSeconds"].is_null() {
+        let why = "activeDeadlineSeconds in ReplicaSet is not Supported";
+        causes.push(StatusCause::forbidden("spec.template.spec.activeDeadlineSeconds", why));
+    }
     causes
 }
 
-pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusCause>) {
+/// `empty` is the error for an empty selector, or `None` if the kind allows one.
+pub(super) fn check_selector(spec: &Value, empty: Option<&str>, causes: &mut Vec<StatusCause>) {
     let selector = &spec["selector"];
     let missing = !selector.is_object();
     if missing {
         causes.push(StatusCause::required("spec.selector", ""));
-    } else if selector.as_object().is_some_and(Map::is_empty) {
+    } else if let Some(empty) = empty.filter(|_| selector.as_object().is_some_and(Map::is_empty)) {
         causes.push(StatusCause::invalid("spec.selector", "{}", empty));
     }
     let labels = &spec["template"]["metadata"]["labels"];
@@ -47,17 +53,41 @@ pub(super) fn check_selector(spec: &Value, empty: &str, causes: &mut Vec<StatusC
     }
 }
 
-pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_template_contents(spec: &Value, causes: &mut Vec<StatusCause>) {
     let meta = &spec["template"]["metadata"];
     check_labels(&meta["labels"], "spec.template.labels", causes);
     check_annotations(&meta["annotations"], "spec.template.annotations", causes);
-    let template = &spec["template"]["spec"];
-    causes.extend(pod::validation::validate(template, "spec.template.spec"));
-    let policy = template["restartPolicy"].as_str().unwrap_or_default();
+    causes.extend(pod::validation::validate(&spec["template"]["spec"], "spec.template.spec"));
+}
+
+/// Validates the template of a workload whose pods always restart.
+pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
+    check_template_contents(spec, causes);
+    let policy = spec["template"]["spec"]["restartPolicy"].as_str().unwrap_or_default();
     if ["OnFailure", "Never"].contains(&policy) {
         let at = "spec.template.spec.restartPolicy";
         causes.push(StatusCause::unsupported(at, policy, &["Always"]));
     }
+}
+
+/// Checks that no count in a Deployment's or ReplicaSet's status is negative or above the count that includes it.
+pub(super) fn validate_replica_counts(object: &Value) -> Vec<StatusCause> {
+    let status = &object["status"];
+    let mut causes = Vec::new();
+    let parts = ["updatedReplicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas"];
+    for field in ["observedGeneration", "replicas", "unavailableReplicas"].iter().chain(&parts) {
+        check_not_negative(&status[field], &format!("status.{field}"), &mut causes);
+    }
+    let number = |field: &str| status[field].as_i64().unwrap_or(0);
+    let limits = parts.map(|part| (part, "replicas", "status.replicas"));
+    let ready = ("availableReplicas", "readyReplicas", "readyReplicas");
+    for (field, limit, shown) in limits.into_iter().chain([ready]) {
+        if number(field) > number(limit) {
+            let why = format!("cannot be greater than {shown}");
+            causes.push(StatusCause::invalid(format!("status.{field}"), number(field), why));
+        }
+    }
+    causes
 }
 
 pub(super) fn check_selector_unchanged(object: &Value, live: &Value) -> Vec<StatusCause> {

@@ -62,6 +62,8 @@ impl ApiServer {
         r: &Resource,
         mut object: Value,
     ) -> ApiResult<Arc<Value>> {
+        let is_name_generated =
+            object.name().is_empty() && !object.text("/metadata/generateName").is_empty();
         self.assign_generated_name(r, &mut object);
         (r.rules.default)(&mut object);
         let (namespace, name) = object_key(&object);
@@ -71,10 +73,18 @@ impl ApiServer {
         if !writer.tracked {
             object = self.update_managed_fields(writer, r, "", None, &object);
         }
+        if is_name_generated {
+            // A real server generates the name after mutating admission, whose errors therefore show only the prefix.
+            object["metadata"]["name"] = object["metadata"]["generateName"].clone();
+        }
         (r.rules.admit)(self, &mut object)?;
-        kinds::prepare_for_create(r, &mut object);
+        if is_name_generated {
+            object["metadata"]["name"] = name.as_str().into();
+        }
+        self.check_no_escalation(writer, r, &object, None)?;
         let resource_version = object.resource_version().to_owned();
         self.set_server_metadata(writer.now, r, &mut object);
+        kinds::prepare_for_create(r, &mut object);
         self.validate_and_allocate(r, &mut object)?;
         self.run_validating_admission(writer, r, &object, None)?;
         if let Some(live) = self.store.get(&r.id, &namespace, &name) {

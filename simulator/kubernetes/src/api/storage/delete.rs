@@ -78,7 +78,8 @@ impl ApiServer {
             return Err(ApiError::forbidden(r, name, "this namespace may not be deleted"));
         }
         let mut object = (*live).clone();
-        set_propagation_finalizer(&mut object, options.propagation);
+        let propagation = options.propagation.or_else(|| default_propagation(r, &live));
+        set_propagation_finalizer(&mut object, propagation);
         mark_for_deletion(writer.now, r, &mut object, options.grace_period_seconds);
         let finished = can_be_removed(r, &object);
         // An object that is removed immediately is not marked first. Pods are the exception: their grace period is
@@ -118,6 +119,12 @@ pub(crate) fn check_preconditions(
         return Err(ApiError::conflict(&named, name, why));
     }
     Ok(())
+}
+
+/// Returns `Orphan` for a kind that orphans its dependents by default, unless an earlier delete has chosen a policy.
+fn default_propagation(r: &Resource, live: &Value) -> Option<Propagation> {
+    let is_chosen = live.is_terminating() || live.has_finalizer(FOREGROUND_FINALIZER);
+    (r.rules.orphan_warning.is_some() && !is_chosen).then_some(Propagation::Orphan)
 }
 
 /// Sets the finalizer for a deletion propagation policy: `foregroundDeletion`, `orphan`, or none for background

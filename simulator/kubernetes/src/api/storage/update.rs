@@ -84,6 +84,7 @@ impl ApiServer {
         let fixed =
             if is_custom_status { Vec::new() } else { check_immutable_metadata(&object, live) };
         restore_server_metadata(&mut object, live);
+        self.check_no_escalation(writer, r, &object, Some(live))?;
         if !writer.tracked {
             object = self.update_managed_fields(writer, r, subresource, Some(live), &object);
         }
@@ -101,7 +102,10 @@ impl ApiServer {
         }
         // Binding a pod to a node does not increment its generation.
         let counted = r.generation && subresource != "binding";
-        if counted && kinds::desired_state_changed(r, &object, live) {
+        let annotated = subresource.is_empty()
+            && r.rules.annotations_raise_generation
+            && object["metadata"]["annotations"] != live["metadata"]["annotations"];
+        if counted && (annotated || kinds::desired_state_changed(r, &object, live)) {
             let next = live.generation() + 1;
             metadata::metadata_mut(&mut object).insert("generation".into(), next.into());
         }

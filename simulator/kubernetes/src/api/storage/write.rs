@@ -12,6 +12,7 @@ use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
         metadata::ensure_object,
+        rbac::User,
         resource::{
             BUILT_INS, CUSTOM_RESOURCE_DEFINITIONS as DEFINITIONS, NAMESPACES, is_built_in,
         },
@@ -29,6 +30,8 @@ const MIN_REQUEST_BYTES_TO_CHECK_SIZE: usize = 4 * 1024;
 pub(crate) struct WriteContext<'a> {
     pub(crate) now: Timestamp,
     pub(crate) manager: &'a str,
+    /// The user who writes, or `None` for the administrator and the control plane.
+    pub(crate) user: Option<&'a User>,
     pub(crate) dry_run: bool,
     pub(crate) validation: FieldValidation,
     /// The size of the request in bytes.
@@ -46,6 +49,7 @@ impl<'a> WriteContext<'a> {
         Self {
             now,
             manager,
+            user: None,
             dry_run: false,
             validation: FieldValidation::default(),
             size: 0,

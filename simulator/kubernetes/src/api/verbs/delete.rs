@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::rest::{HandlerResult, ParsedApiRequest, ResourcePath};
+use super::rest::{ApiResponse, HandlerResult, ParsedApiRequest, ResourcePath};
 use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
@@ -29,7 +29,7 @@ impl ApiServer {
         let options = parse_delete_options(call)?;
         let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
         let place = (target.namespace(), target.name());
-        match self.delete_object(&writer, &target.r, place, &options.options)? {
+        let mut response = match self.delete_object(&writer, &target.r, place, &options.options)? {
             DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
                 Ok(Reply::json(200, &success_status(&target.r, &object)).into())
             }
@@ -38,7 +38,11 @@ impl ApiServer {
                 let code = if options.accepted_only { 202 } else { 200 };
                 self.object_response(call, &target.r, code, &object)
             }
+        }?;
+        if let (ApiResponse::Reply(reply), None) = (&mut response, options.options.propagation) {
+            reply.warnings.extend(target.r.rules.orphan_warning.map(str::to_owned));
         }
+        Ok(response)
     }
 
     /// Returns the objects that a `DELETE` request for a collection would delete. `path` is the request's URL path, and

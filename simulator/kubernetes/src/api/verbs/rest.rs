@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, StatusCause,
+    rbac::{RequestAttributes, ResourceAttributes, User},
     resource::{BUILT_INS, is_built_in},
     storage::write::WriteContext,
     verbs::watch::Watch,
@@ -59,6 +60,8 @@ pub(crate) struct ParsedApiRequest<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
     pub(crate) query: Query,
+    /// The user that the request acts as, or `None` for the administrator.
+    pub(crate) user: Option<User>,
 }
 
 impl<'a> ParsedApiRequest<'a> {
@@ -106,6 +109,7 @@ impl<'a> ParsedApiRequest<'a> {
         };
         self.check_field_manager(options)?;
         Ok(WriteContext {
+            user: self.user.as_ref(),
             size: self.request.body().len(),
             dry_run: self.query.is_dry_run(options)?,
             validation: self.query.field_validation(options)?,
@@ -125,14 +129,20 @@ impl ApiServer {
     pub fn handle(&mut self, now: Timestamp, request: &Request) -> ApiResponse {
         let in_json = protobuf_request_to_json(request);
         let request = in_json.as_ref().unwrap_or(request);
-        let call = ParsedApiRequest { now, request, query: Query::parse(request.uri().query()) };
+        let query = Query::parse(request.uri().query());
         self.reconcile_due_crds(now);
-        let response = self.route(&call);
+        let user = self.authenticate(request);
+        let response =
+            user.and_then(|user| self.route(&ParsedApiRequest { now, request, query, user }));
         response.unwrap_or_else(|error| ApiResponse::Reply(error.into()))
     }
 
     fn route(&mut self, call: &ParsedApiRequest) -> HandlerResult {
         let path = call.request.uri().path();
+        if let Some(user) = &call.user {
+            let method = call.request.method();
+            self.authorize(user, &RequestAttributes::from_request(method, path, &call.query))?;
+        }
         if call.request.body().len() > MAX_BODY_BYTES {
             return Err(ApiError::too_large(MAX_BODY_BYTES));
         }
@@ -165,6 +175,24 @@ impl ApiServer {
             Err(error) => error.warnings.insert(0, warning),
         }
         response
+    }
+
+    /// Checks the verb `create`, which an update or a server-side apply also needs if the object does not exist.
+    pub(super) fn authorize_upsert(
+        &mut self,
+        call: &ParsedApiRequest,
+        target: &ResourcePath,
+    ) -> ApiResult {
+        let Some(user) = &call.user else { return Ok(()) };
+        let request = RequestAttributes::Resource(ResourceAttributes {
+            verb: "create".to_owned(),
+            group: target.r.group.to_string(),
+            resource: target.r.plural.to_string(),
+            subresource: String::new(),
+            namespace: target.namespace().to_owned(),
+            name: target.name().to_owned(),
+        });
+        self.authorize(user, &request)
     }
 
     fn dispatch_verb(

@@ -1,15 +1,22 @@
-//! The `SelfSubjectAccessReview`, `SelfSubjectRulesReview` and `SelfSubjectReview` endpoints.
-//!
-//! Reviews are not stored. RBAC is not enforced, so every caller is reported as the cluster administrator.
+//! The access review endpoints of `authorization.k8s.io`, and `SelfSubjectReview`. Reviews are not stored.
 
 use http::Method;
 use serde_json::{Value, json};
 
 use super::rest::ParsedApiRequest;
-use crate::api::{
-    ApiError, ApiResult, ApiServer,
-    wire::{json, response::Reply},
+use crate::{
+    api::{
+        ApiError, ApiResult, ApiServer, Resource, StatusCause,
+        error::join_error_messages,
+        rbac::{RequestAttributes, ResourceAttributes, User, strings},
+        resource::ROLES,
+        wire::{json, response::Reply},
+    },
+    object::Meta,
 };
+
+const AUTHORIZATION_GROUP: &str = "authorization.k8s.io";
+const AUTHENTICATION_GROUP: &str = "authentication.k8s.io";
 
 impl ApiServer {
     /// Handles a review request. Returns `None` if `path` is not a review endpoint.
@@ -18,20 +25,19 @@ impl ApiServer {
         call: &ParsedApiRequest,
         path: &str,
     ) -> ApiResult<Option<Reply>> {
-        let (kind, status) = match path {
-            "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => (
-                "SelfSubjectAccessReview",
-                json!({"allowed": true, "reason": "not modelled: authorization; every request is allowed"}),
-            ),
-            "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews" => {
-                ("SelfSubjectRulesReview", allow_all_rules())
+        let segments: Vec<&str> = path.split('/').skip(1).collect();
+        let ["apis", group, "v1", rest @ ..] = segments.as_slice() else { return Ok(None) };
+        let kind = match (*group, rest) {
+            (AUTHORIZATION_GROUP, ["selfsubjectaccessreviews"]) => "SelfSubjectAccessReview",
+            (AUTHORIZATION_GROUP, ["selfsubjectrulesreviews"]) => "SelfSubjectRulesReview",
+            (AUTHORIZATION_GROUP, ["subjectaccessreviews"]) => "SubjectAccessReview",
+            (AUTHORIZATION_GROUP, ["namespaces", _, "localsubjectaccessreviews"]) => {
+                "LocalSubjectAccessReview"
             }
-            "/apis/authentication.k8s.io/v1/selfsubjectreviews" => (
-                "SelfSubjectReview",
-                json!({"userInfo": {
-                    "username": "kubernetes-admin", "groups": ["system:masters", "system:authenticated"],
-                }}),
-            ),
+            (AUTHENTICATION_GROUP, ["selfsubjectreviews"]) => "SelfSubjectReview",
+            (AUTHENTICATION_GROUP, ["tokenreviews"]) => {
+                return Err(ApiError::not_modelled("TokenReview"));
+            }
             _ => return Ok(None),
         };
         if call.request.method() != Method::POST {
@@ -42,19 +48,96 @@ impl ApiServer {
         if !review.is_object() {
             review = json!({});
         }
-        let group = path.split('/').nth(2).unwrap_or_default();
+        if let ["namespaces", namespace, _] = rest {
+            check_local_review(&review, namespace)?;
+        }
+        let caller = call.user.clone().unwrap_or_else(User::administrator);
+        review["status"] = self.review_status(kind, &review["spec"], &caller)?;
         review["apiVersion"] = format!("{group}/v1").into();
         review["kind"] = kind.into();
-        review["status"] = status;
         Ok(Some(Reply::json(201, &review)))
+    }
+
+    fn review_status(&self, kind: &'static str, spec: &Value, caller: &User) -> ApiResult<Value> {
+        let user = match kind {
+            "SelfSubjectReview" => {
+                return Ok(json!({"userInfo": {"username": caller.name, "groups": caller.groups}}));
+            }
+            "SelfSubjectRulesReview" => return self.rules_review(caller, spec.text("/namespace")),
+            "SelfSubjectAccessReview" => caller,
+            _ => &User {
+                name: spec.text("/user").to_owned(),
+                groups: strings(&spec["groups"]).map(str::to_owned).collect(),
+            },
+        };
+        let request = reviewed_request(spec, user).map_err(|cause| {
+            let group = AUTHORIZATION_GROUP.into();
+            ApiError::invalid(&Resource { kind: kind.into(), group, ..ROLES.clone() }, "", &[cause])
+        })?;
+        let decision = self.decide_access(user, &request);
+        let mut status = json!({"allowed": decision.allowed});
+        if !decision.reason.is_empty() {
+            status["reason"] = decision.reason.into();
+        }
+        Ok(status)
+    }
+
+    fn rules_review(&self, user: &User, namespace: &str) -> ApiResult<Value> {
+        if namespace.is_empty() {
+            return Err(ApiError::bad_request("no namespace on request"));
+        }
+        let (rules, errors) = self.rules_of_user(user, namespace);
+        let (urls, resources): (Vec<&Value>, Vec<&Value>) =
+            rules.into_iter().partition(|rule| rule["nonResourceURLs"].is_array());
+        let mut status =
+            json!({"incomplete": false, "resourceRules": resources, "nonResourceRules": urls});
+        if !errors.is_empty() {
+            status["evaluationError"] = join_error_messages(&errors).into();
+        }
+        Ok(status)
     }
 }
 
-fn allow_all_rules() -> Value {
-    json!({
-        "incomplete": false, "nonResourceRules": [{"nonResourceURLs": ["*"], "verbs": ["*"]}],
-        "resourceRules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}],
-    })
+/// Rejects a `LocalSubjectAccessReview` that asks about anything outside the namespace in its URL.
+fn check_local_review(review: &Value, namespace: &str) -> ApiResult {
+    if review.text("/spec/resourceAttributes/namespace") == namespace {
+        return Ok(());
+    }
+    Err(ApiError::bad_request(format!(
+        "spec.resourceAttributes.namespace must match namespace: {namespace}"
+    )))
+}
+
+/// Returns the request that an access review asks about.
+fn reviewed_request(spec: &Value, user: &User) -> Result<RequestAttributes, StatusCause> {
+    if user.name.is_empty() && user.groups.is_empty() {
+        let why = "at least one of user or group must be specified";
+        return Err(StatusCause::invalid_string_value("spec.user", "", why));
+    }
+    let (resource, url) = (&spec["resourceAttributes"], &spec["nonResourceAttributes"]);
+    let text = |from: &Value, field: &str| from[field].as_str().unwrap_or_default().to_owned();
+    match (resource.is_object(), url.is_object()) {
+        (true, false) => Ok(RequestAttributes::Resource(ResourceAttributes {
+            verb: text(resource, "verb"),
+            group: text(resource, "group"),
+            resource: text(resource, "resource"),
+            subresource: text(resource, "subresource"),
+            namespace: text(resource, "namespace"),
+            name: text(resource, "name"),
+        })),
+        (false, true) => {
+            Ok(RequestAttributes::NonResource { verb: text(url, "verb"), path: text(url, "path") })
+        }
+        (true, true) => {
+            let why = "cannot be specified in combination with resourceAttributes";
+            Err(StatusCause::invalid("spec.nonResourceAttributes", url, why))
+        }
+        (false, false) => {
+            let why =
+                "exactly one of nonResourceAttributes or resourceAttributes must be specified";
+            Err(StatusCause::invalid("spec.resourceAttributes", "null", why))
+        }
+    }
 }
 
 #[cfg(test)]

@@ -62,6 +62,7 @@ impl ApiServer {
         }
         if !exists && target.r.rules.created_by_update && target.subresource.is_empty() {
             check_uid(&target.r, &object, "")?;
+            self.authorize_upsert(call, target)?;
             metadata::metadata_mut(&mut object).remove("resourceVersion");
             let written = self.create_object(&writer, &target.r, object)?;
             return self.response_for_write(call, &target.r, 201, written);
@@ -160,6 +161,7 @@ impl ApiServer {
             );
             return Err(ApiError::conflict(r, target.name(), why));
         }
+        self.authorize_upsert(call, target)?;
         let written = self.create_object(writer, r, merged)?;
         self.response_for_write(call, r, 201, written)
     }

@@ -6,7 +6,7 @@ use super::world::World;
 use crate::{
     api::{
         DeleteOptions, Propagation,
-        resource::{CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, SERVICE_ACCOUNTS},
+        resource::{CONFIG_MAPS, NAMESPACES, PODS, SERVICE_ACCOUNTS},
     },
     controllers::object::Meta,
 };
@@ -100,26 +100,4 @@ fn a_deleted_namespace_is_emptied_before_it_goes() {
     assert!(took.as_millis() > 200, "{took:?}");
     assert!(world.api.list(&PODS, Some("team")).is_empty());
     assert!(world.runtime.sandboxes.is_empty());
-}
-
-#[test]
-fn a_deployment_is_told_that_nothing_will_come_of_it() {
-    let mut world = World::new();
-    let deployment = json!({
-        "metadata": {"name": "web"},
-        "spec": {
-            "selector": {"matchLabels": {"app": "web"}},
-            "template": {
-                "metadata": {"labels": {"app": "web"}},
-                "spec": {"containers": [{"name": "web", "image": "web"}]},
-            },
-        },
-    });
-    world.create(&DEPLOYMENTS, deployment);
-    world.run_seconds(1);
-    assert!(world.has_event(
-        "web",
-        "NotModelled",
-        "not modelled: this simulation has no controller"
-    ));
 }

@@ -9,4 +9,5 @@ mod services;
 mod sets;
 mod storage;
 mod workers;
+mod workloads;
 mod world;

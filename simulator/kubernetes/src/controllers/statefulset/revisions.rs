@@ -13,6 +13,7 @@ use crate::{
         client::{ApiResult, ControllerClient},
         object::{Meta, controller_reference, ensure_object_at},
         selector,
+        workload::template_hash,
     },
 };
 
@@ -112,7 +113,7 @@ fn create_controller_revision(
     collisions: &mut i64,
 ) -> ApiResult<Arc<Value>> {
     loop {
-        let hash = hash(&data, *collisions);
+        let hash = template_hash(&data, *collisions);
         let name = format!("{}-{hash}", set.name());
         let mut revision = json!({
             "apiVersion": "apps/v1", "kind": "ControllerRevision",
@@ -149,26 +150,17 @@ fn revision_data(set: &Value) -> Value {
     json!({"spec": {"template": template}})
 }
 
-/// Returns the hash suffix of a ControllerRevision's name: FNV-1, written without vowels like all generated names.
-fn hash(data: &Value, collisions: i64) -> String {
-    const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
-    let text = format!("{data}{collisions}");
-    let mix = |hash: u32, byte: u8| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte);
-    let letter = |digit: u8| char::from(HASH_ALPHABET[usize::from(digit) % HASH_ALPHABET.len()]);
-    text.bytes().fold(0x811c_9dc5_u32, mix).to_string().bytes().map(letter).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_hash_has_no_vowels_and_depends_on_data_and_collisions() {
-        let one = hash(&json!({"a": 1}), 0);
+        let one = template_hash(&json!({"a": 1}), 0);
         assert!(one.bytes().all(|letter| b"bcdfghjklmnpqrstvwxz2456789".contains(&letter)));
-        assert_ne!(one, hash(&json!({"a": 2}), 0));
-        assert_ne!(one, hash(&json!({"a": 1}), 1));
-        assert_eq!(one, hash(&json!({"a": 1}), 0));
+        assert_ne!(one, template_hash(&json!({"a": 2}), 0));
+        assert_ne!(one, template_hash(&json!({"a": 1}), 1));
+        assert_eq!(one, template_hash(&json!({"a": 1}), 0));
     }
 
     #[test]

@@ -1,0 +1,117 @@
+//! Prevents privilege escalation: a user may write a role or a binding only if the user already holds its
+//! permissions, or has the verb `escalate` (for a role) or `bind` (for a binding).
+
+use serde_json::{Value, json};
+
+use super::{
+    RequestAttributes, ResourceAttributes, User,
+    policy::referenced_role_location,
+    rules::{format_go_strings, missing_permissions},
+};
+use crate::{
+    api::{
+        ApiError, ApiResult, ApiServer, Resource, metadata::metadata_mut, resource::ROLES,
+        storage::write::WriteContext,
+    },
+    object::Meta,
+};
+
+impl ApiServer {
+    /// Checks a create (`live` is `None`) or an update. Accepts every object outside the RBAC API group.
+    pub(crate) fn check_no_escalation(
+        &mut self,
+        writer: &WriteContext,
+        r: &Resource,
+        object: &Value,
+        live: Option<&Value>,
+    ) -> ApiResult {
+        let Some(user) = writer.user.filter(|user| !user.is_privileged()) else { return Ok(()) };
+        if r.group != ROLES.group || live.is_some_and(|live| has_same_content(object, live)) {
+            return Ok(());
+        }
+        let why = if matches!(&*r.kind, "Role" | "ClusterRole") {
+            // The URL of a `POST` has no name for `resourceNames` to match.
+            let name = if live.is_some() || writer.patches { object.name() } else { "" };
+            if self.has_verb(user, "escalate", r, object.namespace(), name) {
+                return Ok(());
+            }
+            self.role_escalation(user, object, live)
+        } else {
+            let (role, _) = referenced_role_location(object);
+            let name = object.text("/roleRef/name");
+            if self.has_verb(user, "bind", role, object.namespace(), name) {
+                return Ok(());
+            }
+            // A real server names the binding's resource here, not the role's.
+            let rules = self.referenced_rules(object).ok_or_else(|| ApiError::not_found(r, name));
+            self.describe_escalation(user, object.namespace(), &rules?)
+        };
+        why.map_or(Ok(()), |why| {
+            Err(self.record_denial(ApiError::forbidden(r, object.name(), why)))
+        })
+    }
+
+    fn has_verb(&self, user: &User, verb: &str, r: &Resource, namespace: &str, name: &str) -> bool {
+        let request = RequestAttributes::Resource(ResourceAttributes {
+            verb: verb.to_owned(),
+            group: r.group.to_string(),
+            resource: r.plural.to_string(),
+            subresource: String::new(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        });
+        self.decide_access(user, &request).allowed
+    }
+
+    fn role_escalation(&self, user: &User, role: &Value, live: Option<&Value>) -> Option<String> {
+        let rules: Vec<&Value> = role.items("/rules").iter().collect();
+        self.describe_escalation(user, role.namespace(), &rules).or_else(|| {
+            // An aggregation rule can collect any permission.
+            let aggregates =
+                |it: &Value| !it.items("/aggregationRule/clusterRoleSelectors").is_empty();
+            if !aggregates(role) && !live.is_some_and(aggregates) {
+                return None;
+            }
+            let resources = json!({"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]});
+            let urls = json!({"verbs": ["*"], "nonResourceURLs": ["*"]});
+            self.describe_escalation(user, "", &[&resources, &urls])?;
+            Some("must have cluster-admin privileges to use the aggregationRule".to_owned())
+        })
+    }
+
+    /// Describes the permissions in `rules` that `user` lacks in `namespace`. Returns `None` if there are none.
+    fn describe_escalation(
+        &self,
+        user: &User,
+        namespace: &str,
+        rules: &[&Value],
+    ) -> Option<String> {
+        let (held, errors) = self.rules_of_user(user, namespace);
+        let missing = Vec::from_iter(missing_permissions(&held, rules));
+        if missing.is_empty() {
+            return None;
+        }
+        let errors = match errors.as_slice() {
+            [] => String::new(),
+            errors => format!("; resolution errors: [{}]", errors.join(" ")),
+        };
+        Some(format!(
+            "user {:?} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}{errors}",
+            user.name,
+            format_go_strings(&user.groups),
+            missing.join("\n"),
+        ))
+    }
+}
+
+/// Whether an update changes at most the fields that garbage collection uses.
+fn has_same_content(object: &Value, live: &Value) -> bool {
+    let content = |object: &Value| {
+        let mut content = object.clone();
+        for field in ["ownerReferences", "finalizers", "managedFields"] {
+            metadata_mut(&mut content).remove(field);
+        }
+        content
+    };
+    content(object) == content(live)
+}

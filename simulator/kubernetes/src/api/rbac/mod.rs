@@ -1,0 +1,101 @@
+//! RBAC authorization.
+//!
+//! Invariants: a request without an identity is the administrator's, and is always allowed. Authorization never
+//! changes an object, a revision or the random number generator.
+
+mod attributes;
+mod default_roles;
+mod escalation;
+mod policy;
+mod rules;
+mod user;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde_json::Value;
+
+pub(super) use self::{
+    attributes::{RequestAttributes, ResourceAttributes},
+    rules::strings,
+    user::User,
+};
+use super::{
+    ApiError, ApiResult, ApiServer, Request, error::join_error_messages, verbs::rest::client_name,
+};
+
+/// The authorization state that is not stored as API objects.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RbacState {
+    unstored: Vec<Arc<Value>>,
+    users_by_agent: BTreeMap<String, String>,
+    denials: BTreeSet<String>,
+}
+
+/// The authorizer's decision, with the reason that an access review reports.
+pub(super) struct Decision {
+    pub(super) allowed: bool,
+    pub(super) reason: String,
+}
+
+impl ApiServer {
+    /// Makes the authorizer honour a role or a binding without storing it. Unlike a create, this uses no revision and
+    /// no UID, so it does not change the course of a seeded run. Clients cannot read or edit the object.
+    pub fn add_unstored_rbac_object(&mut self, object: Value) {
+        self.rbac.unstored.push(Arc::new(object));
+    }
+
+    /// Authorizes the requests whose `User-Agent` is `agent` as `username`. Unlike an `Impersonate-User` header, this
+    /// does not change the size of the requests, on which the latencies of a simulated network depend.
+    pub fn authenticate_user_agent(&mut self, agent: &str, username: &str) {
+        self.rbac.users_by_agent.insert(agent.to_owned(), username.to_owned());
+    }
+
+    /// Returns the message of each distinct request that RBAC has denied.
+    #[must_use]
+    pub fn rbac_denials(&self) -> &BTreeSet<String> {
+        &self.rbac.denials
+    }
+
+    /// Returns the user that a request acts as, or `None` for the administrator.
+    pub(super) fn authenticate(&self, request: &Request) -> ApiResult<Option<User>> {
+        let by_agent = || self.rbac.users_by_agent.get(client_name(request));
+        let impersonated = User::from_impersonation_headers(request.headers())?;
+        Ok(impersonated.or_else(|| Some(User::authenticated(by_agent()?, Vec::new()))))
+    }
+
+    /// Fails with `403 Forbidden` unless `user` may make the request.
+    pub(super) fn authorize(&mut self, user: &User, request: &RequestAttributes) -> ApiResult {
+        let Decision { allowed, reason } = self.decide_access(user, request);
+        if allowed { Ok(()) } else { Err(self.record_denial(request.forbidden(user, &reason))) }
+    }
+
+    pub(super) fn decide_access(&self, user: &User, request: &RequestAttributes) -> Decision {
+        if user.is_privileged() {
+            return Decision { allowed: true, reason: String::new() };
+        }
+        let mut errors = Vec::new();
+        for grant in self.grants(user, request.namespace()) {
+            match self.referenced_rules(grant.binding) {
+                Some(rules) if rules.iter().any(|rule| rules::allows(rule, request)) => {
+                    return Decision { allowed: true, reason: format!("RBAC: allowed by {grant}") };
+                }
+                Some(_) => {}
+                None => errors.push(grant.missing_role_message()),
+            }
+        }
+        errors.dedup();
+        let reason = match errors.as_slice() {
+            [] => String::new(),
+            errors => format!("RBAC: {}", join_error_messages(errors)),
+        };
+        Decision { allowed: false, reason }
+    }
+
+    fn record_denial(&mut self, error: ApiError) -> ApiError {
+        self.rbac.denials.insert(error.message.clone());
+        error
+    }
+}

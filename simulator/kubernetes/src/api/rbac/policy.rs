@@ -1,0 +1,164 @@
+//! Finds the bindings that apply to a user, and the rules of the roles that they reference.
+//!
+//! Invariants: a stored role hides an unstored or default role of the same name.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde_json::Value;
+
+use super::{User, default_roles::default_rbac_objects};
+use crate::{
+    api::{
+        ApiServer, Resource,
+        resource::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES},
+    },
+    object::Meta,
+    selector::selects,
+};
+
+/// A binding, and its subject that matches a user.
+pub(super) struct Grant<'a> {
+    pub(super) binding: &'a Value,
+    subject: &'a Value,
+}
+
+impl ApiServer {
+    /// Returns the ClusterRoleBindings of `user`, followed by the user's RoleBindings in `namespace`.
+    pub(super) fn grants<'a>(
+        &'a self,
+        user: &'a User,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = Grant<'a>> {
+        let cluster_wide = self.rbac_objects(&CLUSTER_ROLE_BINDINGS, "");
+        cluster_wide.chain(self.rbac_objects(&ROLE_BINDINGS, namespace)).filter_map(|binding| {
+            let mut subjects = binding["subjects"].as_array()?.iter();
+            let subject = subjects.find(|subject| is_subject(user, subject, binding))?;
+            Some(Grant { binding, subject })
+        })
+    }
+
+    /// Returns the rules that `user` holds in `namespace`, and an error message for each role that is missing.
+    pub(crate) fn rules_of_user<'a>(
+        &'a self,
+        user: &'a User,
+        namespace: &'a str,
+    ) -> (Vec<&'a Value>, Vec<String>) {
+        let (mut rules, mut errors) = (Vec::new(), Vec::new());
+        for grant in self.grants(user, namespace) {
+            match self.referenced_rules(grant.binding) {
+                Some(found) => rules.extend(found),
+                None => errors.push(grant.missing_role_message()),
+            }
+        }
+        (rules, errors)
+    }
+
+    /// Returns the rules of the role in a binding's `roleRef`, or `None` if that role does not exist.
+    pub(super) fn referenced_rules<'a>(&'a self, binding: &'a Value) -> Option<Vec<&'a Value>> {
+        let (r, namespace) = referenced_role_location(binding);
+        let name = &binding["roleRef"]["name"];
+        let role = self.rbac_objects(r, namespace).find(|role| name == role.name())?;
+        Some(self.rules_of_role(role, &[]))
+    }
+
+    /// Returns the distinct rules of the ClusterRoles that the `aggregationRule` of `role` selects.
+    pub(crate) fn aggregated_rules<'a>(&'a self, role: &'a Value) -> Vec<&'a Value> {
+        self.aggregate(role, &[])
+    }
+
+    /// No controller writes the rules of an unstored role, so they are aggregated on each use.
+    fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
+        if role["aggregationRule"].is_object() && role.uid().is_empty() {
+            return self.aggregate(role, parents);
+        }
+        role["rules"].as_array().into_iter().flatten().collect()
+    }
+
+    /// `parents` names the roles whose aggregation is in progress, which ends cycles.
+    fn aggregate<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
+        let parents = [parents, &[role.name()]].concat();
+        let mut candidates = BTreeMap::new();
+        for other in self.rbac_objects(&CLUSTER_ROLES, "") {
+            candidates.entry(other.name()).or_insert(other);
+        }
+        candidates.retain(|name, _| !parents.contains(name));
+        let mut rules = Vec::new();
+        for selector in role.items("/aggregationRule/clusterRoleSelectors") {
+            let selected =
+                candidates.values().filter(|it| selects(selector, &it["metadata"]["labels"]));
+            for rule in selected.flat_map(|other| self.rules_of_role(other, &parents)) {
+                if !rules.contains(&rule) {
+                    rules.push(rule);
+                }
+            }
+        }
+        rules
+    }
+
+    /// Returns the stored, unstored and default objects of `r` in `namespace`, in that order.
+    fn rbac_objects<'a>(
+        &'a self,
+        r: &'a Resource,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Value> {
+        let stored = self.store.list(&r.id, Some(namespace)).map(|object| &**object);
+        let unstored = self.rbac.unstored.iter().map(|object| &**object);
+        let others = unstored.chain(default_rbac_objects());
+        stored.chain(others.filter(move |it| it["kind"] == *r.kind && it.namespace() == namespace))
+    }
+}
+
+/// Returns the resource and the namespace of the role that a binding references.
+pub(super) fn referenced_role_location(binding: &Value) -> (&'static Resource, &str) {
+    if binding["roleRef"]["kind"] == "Role" {
+        (&ROLES, binding.namespace())
+    } else {
+        (&CLUSTER_ROLES, "")
+    }
+}
+
+fn is_subject(user: &User, subject: &Value, binding: &Value) -> bool {
+    let name = subject["name"].as_str().unwrap_or_default();
+    match subject["kind"].as_str() {
+        Some("User") => user.name == name,
+        Some("Group") => user.is_in_group(name),
+        Some("ServiceAccount") => {
+            user.service_account() == Some((subject_namespace(subject, binding), name))
+        }
+        _ => false,
+    }
+}
+
+/// A ServiceAccount subject without a namespace is in the namespace of its RoleBinding.
+fn subject_namespace<'a>(subject: &'a Value, binding: &'a Value) -> &'a str {
+    subject["namespace"].as_str().unwrap_or_else(|| binding.namespace())
+}
+
+impl Grant<'_> {
+    pub(super) fn missing_role_message(&self) -> String {
+        let (r, _) = referenced_role_location(self.binding);
+        format!("{}.{} {} not found", r.singular, r.group, self.binding["roleRef"]["name"])
+    }
+}
+
+impl fmt::Display for Grant<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { binding, subject } = *self;
+        let qualify = |name: &str, namespace: &str| match namespace {
+            "" => name.to_owned(),
+            _ => format!("{name}/{namespace}"),
+        };
+        let is_account = subject["kind"] == "ServiceAccount";
+        let namespace = if is_account { subject_namespace(subject, binding) } else { "" };
+        write!(
+            f,
+            "{} {:?} of {} {:?} to {} {:?}",
+            binding.text("/kind"),
+            qualify(binding.name(), binding.namespace()),
+            binding.text("/roleRef/kind"),
+            binding.text("/roleRef/name"),
+            subject.text("/kind"),
+            qualify(subject.text("/name"), namespace),
+        )
+    }
+}

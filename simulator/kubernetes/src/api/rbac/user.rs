@@ -1,0 +1,67 @@
+//! The identity of a request. The API server checks no credentials: a client chooses its identity by impersonation.
+
+use http::HeaderMap;
+
+use crate::api::{ApiError, ApiResult};
+
+const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+const AUTHENTICATED_GROUP: &str = "system:authenticated";
+const UNAUTHENTICATED_GROUP: &str = "system:unauthenticated";
+const PRIVILEGED_GROUP: &str = "system:masters";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct User {
+    pub(crate) name: String,
+    pub(crate) groups: Vec<String>,
+}
+
+impl User {
+    pub(crate) fn administrator() -> Self {
+        Self::authenticated("kubernetes-admin", vec![PRIVILEGED_GROUP.to_owned()])
+    }
+
+    /// Creates a user with the groups that the API server adds. A ServiceAccount gets its own groups only if `groups`
+    /// is empty.
+    pub(super) fn authenticated(name: &str, groups: Vec<String>) -> Self {
+        let mut user = Self { name: name.to_owned(), groups };
+        if let Some((namespace, _)) = user.service_account().filter(|_| user.groups.is_empty()) {
+            let all = "system:serviceaccounts";
+            user.groups = vec![all.to_owned(), format!("{all}:{namespace}")];
+        }
+        let anonymous = name == "system:anonymous";
+        let implied = if anonymous { UNAUTHENTICATED_GROUP } else { AUTHENTICATED_GROUP };
+        if !user.is_in_group(implied) && !user.is_in_group(UNAUTHENTICATED_GROUP) {
+            user.groups.push(implied.to_owned());
+        }
+        user
+    }
+
+    pub(super) fn from_impersonation_headers(headers: &HeaderMap) -> ApiResult<Option<Self>> {
+        let values = |name: &str| -> Vec<String> {
+            let values = headers.get_all(name).iter();
+            values.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect()
+        };
+        let groups = values("impersonate-group");
+        match values("impersonate-user").first().filter(|name| !name.is_empty()) {
+            Some(name) => Ok(Some(Self::authenticated(name, groups))),
+            None if groups.is_empty() => Ok(None),
+            None => Err(ApiError::bad_request(format!(
+                "requested the groups {groups:?} without impersonating a user"
+            ))),
+        }
+    }
+
+    /// Returns the namespace and name of the user's ServiceAccount, if the user is one.
+    pub(super) fn service_account(&self) -> Option<(&str, &str)> {
+        self.name.strip_prefix(SERVICE_ACCOUNT_PREFIX)?.split_once(':')
+    }
+
+    pub(super) fn is_in_group(&self, group: &str) -> bool {
+        self.groups.iter().any(|own| own == group)
+    }
+
+    /// Whether the user bypasses authorization.
+    pub(crate) fn is_privileged(&self) -> bool {
+        self.is_in_group(PRIVILEGED_GROUP)
+    }
+}

@@ -1,0 +1,136 @@
+//! The Deployment controller, which keeps one ReplicaSet per pod template and moves the replicas to the newest one.
+//!
+//! Invariants: a rolling update never requests more than `replicas + maxSurge` pods, and never removes an available pod
+//! below `replicas - maxUnavailable`. `Recreate` creates no pod while an old one may still run.
+
+mod revisions;
+mod rollout;
+mod scaling;
+mod spec;
+mod status;
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use self::spec::DeploymentSpec;
+use super::{
+    client::{ApiResult, ControllerClient},
+    object::{Meta, ObjectKey},
+    pods,
+    queue::{Controller, Requeue},
+    workload::{self, integer},
+};
+use crate::api::{
+    ApiServer, ObjectChange,
+    resource::{DEPLOYMENTS, PODS, REPLICA_SETS},
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct DeploymentController;
+
+impl Controller for DeploymentController {
+    fn name(&self) -> &'static str {
+        "deployment-controller"
+    }
+
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
+        let object = &change.object;
+        if change.is_for_resource(&DEPLOYMENTS) {
+            vec![ObjectKey::from_object(object)]
+        } else if change.is_for_resource(&REPLICA_SETS) {
+            workload::interested_owners(change, api, &DEPLOYMENTS)
+        } else if change.is_for_resource(&PODS) && (change.deleted || pods::is_finished(object)) {
+            // `Recreate` waits for terminating pods, which no ReplicaSet's status counts.
+            Vec::from_iter(deployment_of_pod(api, object))
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
+        let Some(stored) = cluster.get(&DEPLOYMENTS, &key.namespace, &key.name) else {
+            return Ok(Requeue::No);
+        };
+        let sets = cluster.list(&REPLICA_SETS, Some(&key.namespace));
+        let mut sets = workload::claim_dependents(cluster, &stored, &REPLICA_SETS, sets, |_| {})?;
+        sets.sort_by_cached_key(|set| (set.created_at(), revisions::revision(set)));
+        let mut sync = DeploymentSync {
+            spec: DeploymentSpec::from_deployment(&stored),
+            new: sets.iter().position(|set| revisions::has_same_template(set, &stored)),
+            deployment: (*stored).clone(),
+            sets,
+            cluster,
+        };
+        let outcome = sync.run();
+        if sync.deployment != *stored {
+            sync.cluster.update_status(&DEPLOYMENTS, sync.deployment)?;
+        }
+        outcome
+    }
+}
+
+fn deployment_of_pod(api: &ApiServer, pod: &Value) -> Option<ObjectKey> {
+    let set = pod.controller().filter(|owner| owner.kind == REPLICA_SETS.kind)?;
+    let owner = api.get(&REPLICA_SETS, pod.namespace(), &set.name)?.controller()?;
+    (owner.kind == DEPLOYMENTS.kind).then(|| ObjectKey::new(pod.namespace(), &owner.name))
+}
+
+/// The state of one reconcile.
+struct DeploymentSync<'a, 'c> {
+    cluster: &'a mut ControllerClient<'c>,
+    /// The Deployment, with the status and the revision annotation that the reconcile writes at its end.
+    deployment: Value,
+    spec: DeploymentSpec,
+    /// The Deployment's ReplicaSets, oldest first.
+    sets: Vec<Arc<Value>>,
+    /// The index in `sets` of the ReplicaSet that has the current template.
+    new: Option<usize>,
+}
+
+impl DeploymentSync<'_, '_> {
+    fn run(&mut self) -> ApiResult<Requeue> {
+        if self.deployment.is_terminating() {
+            self.update_counts();
+            return Ok(Requeue::No);
+        }
+        self.update_paused_condition();
+        self.sync_revision()?;
+        if self.spec.paused || self.is_scaling() {
+            self.scale()?;
+            if self.spec.paused {
+                self.truncate_history()?;
+            }
+            self.update_counts();
+            return Ok(Requeue::No);
+        }
+        if self.spec.rolling {
+            self.roll_out()?;
+        } else {
+            self.recreate()?;
+        }
+        if self.is_complete() {
+            self.truncate_history()?;
+        }
+        Ok(self.update_rollout_status())
+    }
+
+    /// Returns the indexes of the ReplicaSets that have an earlier template, oldest first.
+    fn old_sets(&self) -> Vec<usize> {
+        (0..self.sets.len()).filter(|index| Some(*index) != self.new).collect()
+    }
+
+    /// Returns `spec.replicas` of the ReplicaSet at `index`.
+    fn size(&self, index: usize) -> i64 {
+        integer(&self.sets[index], "/spec/replicas")
+    }
+
+    fn available(&self, index: usize) -> i64 {
+        integer(&self.sets[index], "/status/availableReplicas")
+    }
+
+    /// Returns the sum of an integer field over all ReplicaSets.
+    fn total(&self, pointer: &str) -> i64 {
+        self.sets.iter().map(|set| integer(set, pointer)).sum()
+    }
+}

@@ -1,0 +1,66 @@
+//! The steps of the `RollingUpdate` and `Recreate` strategies.
+
+use super::DeploymentSync;
+use crate::{
+    api::resource::PODS,
+    controllers::{client::ApiResult, object::Meta, pods, workload::integer},
+};
+
+impl DeploymentSync<'_, '_> {
+    /// Scales the new ReplicaSet up as far as `maxSurge` allows. If it allows nothing, scales the old ones down.
+    pub(super) fn roll_out(&mut self) -> ApiResult {
+        let room = (self.spec.max_replicas - self.total("/spec/replicas")).max(0);
+        let current = self.new.map_or(0, |new| self.size(new));
+        let size = (current + room).min(self.spec.replicas);
+        let new = self.ensure_new_set(size)?;
+        if self.size(new) == size { self.scale_down_old_sets(new) } else { self.resize(new, size) }
+    }
+
+    fn scale_down_old_sets(&mut self, new: usize) -> ApiResult {
+        // New pods that are not available yet use up `maxUnavailable`, so a broken template stops the rollout.
+        let starting = self.size(new) - self.available(new);
+        let mut removable = self.total("/spec/replicas") - self.spec.min_available - starting;
+        if removable <= 0 {
+            return Ok(());
+        }
+        for old in self.old_sets() {
+            let unavailable = (self.size(old) - self.available(old)).clamp(0, removable);
+            self.shrink(old, unavailable)?;
+            removable -= unavailable;
+        }
+        // A ReplicaSet's status still counts the pods that its controller is about to delete.
+        let staying = (0..self.sets.len()).map(|it| self.available(it).min(self.size(it)));
+        let mut spare = (staying.sum::<i64>() - self.spec.min_available).max(0);
+        for old in self.old_sets() {
+            let count = self.size(old).min(spare);
+            self.shrink(old, count)?;
+            spare -= count;
+        }
+        Ok(())
+    }
+
+    fn shrink(&mut self, index: usize, count: i64) -> ApiResult {
+        if count == 0 { Ok(()) } else { self.resize(index, self.size(index) - count) }
+    }
+
+    /// Scales the old ReplicaSets to zero, and the new one up once all old pods have ended.
+    pub(super) fn recreate(&mut self) -> ApiResult {
+        for old in self.old_sets() {
+            self.shrink(old, self.size(old))?;
+        }
+        if self.old_sets().into_iter().any(|old| self.may_have_running_pods(old)) {
+            return Ok(());
+        }
+        let new = self.ensure_new_set(self.spec.replicas)?;
+        self.resize(new, self.spec.replicas)
+    }
+
+    fn may_have_running_pods(&self, index: usize) -> bool {
+        let set = &self.sets[index];
+        let all = self.cluster.list(&PODS, Some(set.namespace()));
+        let mut own = all.iter().filter(|pod| pod.controller_uid() == Some(set.uid()));
+        integer(set, "/status/observedGeneration") < set.generation()
+            || integer(set, "/status/replicas") > 0
+            || own.any(|pod| !pods::is_finished(pod))
+    }
+}

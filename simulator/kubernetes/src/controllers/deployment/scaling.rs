@@ -1,0 +1,115 @@
+//! Resizes ReplicaSets, and distributes a change of `spec.replicas` among them in proportion to their sizes.
+
+use std::cmp::Reverse;
+
+use serde_json::Value;
+
+use super::{
+    DeploymentSync,
+    revisions::{
+        DESIRED_REPLICAS_ANNOTATION, MAX_REPLICAS_ANNOTATION, integer_annotation, set_annotation,
+    },
+};
+use crate::{
+    api::resource::REPLICA_SETS,
+    controllers::{client::ApiResult, object::Meta, workload::integer},
+};
+
+impl DeploymentSync<'_, '_> {
+    /// Whether `spec.replicas` has changed since a ReplicaSet that has replicas was last resized.
+    pub(super) fn is_scaling(&self) -> bool {
+        let mut desired = self.active_sets().into_iter().filter_map(|it| self.sized_for(it));
+        desired.any(|desired| desired != self.spec.replicas)
+    }
+
+    fn active_sets(&self) -> Vec<usize> {
+        (0..self.sets.len()).filter(|index| self.size(*index) > 0).collect()
+    }
+
+    /// Returns the Deployment's `spec.replicas` at the time of a ReplicaSet's last resize.
+    fn sized_for(&self, index: usize) -> Option<i64> {
+        integer_annotation(&self.sets[index], DESIRED_REPLICAS_ANNOTATION)
+    }
+
+    /// Applies `spec.replicas` without advancing a rollout.
+    pub(super) fn scale(&mut self) -> ApiResult {
+        let (active, replicas) = (self.active_sets(), self.spec.replicas);
+        if active.len() <= 1 {
+            let only = active.first().copied().or(self.new).or(self.sets.len().checked_sub(1));
+            return only.map_or(Ok(()), |only| self.resize(only, replicas));
+        }
+        let is_saturated = self.new.is_some_and(|new| {
+            self.sized_for(new) == Some(replicas)
+                && (self.size(new), self.available(new)) == (replicas, replicas)
+        });
+        if is_saturated {
+            let new = self.new;
+            let mut old = active.into_iter().filter(|index| Some(*index) != new);
+            old.try_for_each(|old| self.resize(old, 0))
+        } else if self.spec.rolling {
+            self.scale_proportionally(active)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn scale_proportionally(&mut self, mut active: Vec<usize>) -> ApiResult {
+        let allowed = if self.spec.replicas > 0 { self.spec.max_replicas } else { 0 };
+        let change = allowed - self.total("/spec/replicas");
+        // Among ReplicaSets of equal size, the newer one grows first and the older one shrinks first.
+        if change > 0 {
+            active.reverse();
+        }
+        active.sort_by_key(|index| Reverse(self.size(*index)));
+        let (mut sizes, mut left) = (Vec::new(), change);
+        for &index in &active {
+            let share = self.proportional_size(index, allowed) - self.size(index);
+            let share = match left {
+                0 => 0,
+                _ if change > 0 => share.min(left),
+                _ => share.max(left),
+            };
+            sizes.push(self.size(index) + share);
+            left -= share;
+        }
+        sizes[0] = (sizes[0] + left).max(0);
+        active.into_iter().zip(sizes).try_for_each(|(index, size)| self.resize(index, size))
+    }
+
+    /// Returns the size, rounded to the nearest integer, that keeps a ReplicaSet's share of `allowed` pods.
+    fn proportional_size(&self, index: usize, allowed: i64) -> i64 {
+        let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
+        let before = before.filter(|before| *before > 0);
+        match before.unwrap_or_else(|| integer(&self.deployment, "/status/replicas")) {
+            0 => self.size(index),
+            before => {
+                (self.size(index).saturating_mul(allowed).saturating_add(before / 2)) / before
+            }
+        }
+    }
+
+    pub(super) fn resize(&mut self, index: usize, size: i64) -> ApiResult {
+        let (before, mut set) = (self.size(index), (*self.sets[index]).clone());
+        self.write_size_to(&mut set, size);
+        if set != *self.sets[index] {
+            let set = self.cluster.update(&REPLICA_SETS, set)?;
+            self.record_scaling(set.name(), before, size);
+            self.sets[index] = set;
+        }
+        Ok(())
+    }
+
+    pub(super) fn write_size_to(&self, set: &mut Value, size: i64) {
+        set["spec"]["replicas"] = size.into();
+        set_annotation(set, DESIRED_REPLICAS_ANNOTATION, self.spec.replicas);
+        set_annotation(set, MAX_REPLICAS_ANNOTATION, self.spec.max_replicas);
+    }
+
+    pub(super) fn record_scaling(&mut self, set: &str, from: i64, to: i64) {
+        if from != to {
+            let direction = if to > from { "up" } else { "down" };
+            let message = format!("Scaled {direction} replica set {set} from {from} to {to}");
+            self.cluster.record_event(&self.deployment, "ScalingReplicaSet", &message);
+        }
+    }
+}

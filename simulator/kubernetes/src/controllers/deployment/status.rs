@@ -1,0 +1,185 @@
+//! Computes a Deployment's replica counts and its `Available`, `Progressing` and `ReplicaFailure` conditions.
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+
+use super::DeploymentSync;
+use crate::controllers::{
+    object::{Meta, timestamp_from_json, timestamp_to_json},
+    queue::Requeue,
+    replica_set::REPLICA_FAILURE,
+    workload::{integer, replace_condition, set_status_counts},
+};
+
+const PROGRESSING: &str = "Progressing";
+
+/// The reasons of the `Progressing` condition. The variants are named as in the API.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Progress {
+    NewReplicaSetCreated,
+    FoundNewReplicaSet,
+    ReplicaSetUpdated,
+    NewReplicaSetAvailable,
+    ReplicaSetCreateError,
+    ProgressDeadlineExceeded,
+    DeploymentPaused,
+    DeploymentResumed,
+}
+
+impl Progress {
+    fn status(self) -> &'static str {
+        match self {
+            Self::ReplicaSetCreateError | Self::ProgressDeadlineExceeded => "False",
+            Self::DeploymentPaused | Self::DeploymentResumed => "Unknown",
+            _ => "True",
+        }
+    }
+}
+
+impl DeploymentSync<'_, '_> {
+    /// Updates the replica counts and the `Available` condition.
+    pub(super) fn update_counts(&mut self) {
+        let available = self.total("/status/availableReplicas");
+        let updated = self.new.map_or(0, |new| integer(&self.sets[new], "/status/replicas"));
+        let counts = [
+            ("observedGeneration", self.deployment.generation()),
+            ("replicas", self.total("/status/replicas")),
+            ("updatedReplicas", updated),
+            ("readyReplicas", self.total("/status/readyReplicas")),
+            ("availableReplicas", available),
+            ("unavailableReplicas", (self.total("/spec/replicas") - available).max(0)),
+        ];
+        set_status_counts(&mut self.deployment, &counts);
+        let (status, reason, message) = if available >= self.spec.min_available {
+            ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+        } else {
+            (
+                "False",
+                "MinimumReplicasUnavailable",
+                "Deployment does not have minimum availability.",
+            )
+        };
+        self.set_condition("Available", status, reason, message);
+    }
+
+    /// Updates the counts and all conditions. Requeues the Deployment for its progress deadline.
+    pub(super) fn update_rollout_status(&mut self) -> Requeue {
+        let before = self.deployment["status"].clone();
+        self.update_counts();
+        self.update_progress(&before);
+        let newest_first = self.new.into_iter().chain(self.old_sets());
+        let mut failures = newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE));
+        match failures.next().cloned() {
+            Some(it) => {
+                let (status, reason) = (it.text("/status"), it.text("/reason"));
+                self.set_condition(REPLICA_FAILURE, status, reason, it.text("/message"));
+            }
+            None => replace_condition(&mut self.deployment, REPLICA_FAILURE, None),
+        }
+        let deadline = self.progress_deadline();
+        deadline.map_or(Requeue::No, |at| Requeue::At(at + SignedDuration::from_secs(1)))
+    }
+
+    fn update_progress(&mut self, before: &Value) {
+        if self.spec.progress_deadline.is_none() {
+            return replace_condition(&mut self.deployment, PROGRESSING, None);
+        }
+        let status = &self.deployment["status"];
+        // After a complete rollout, pods that fail or are added do not start the deadline again.
+        if old_replicas(status) == 0 && self.has_progress(Progress::NewReplicaSetAvailable) {
+            return;
+        }
+        let subject = match self.new {
+            Some(new) => format!("ReplicaSet {:?}", self.sets[new].name()),
+            None => format!("Deployment {:?}", self.deployment.name()),
+        };
+        if self.is_complete() {
+            let message = format!("{subject} has successfully progressed.");
+            self.set_progress(Progress::NewReplicaSetAvailable, &message);
+        } else if has_progressed(before, status) {
+            let message = format!("{subject} is progressing.");
+            self.write_condition(
+                PROGRESSING,
+                "True",
+                &reason(Progress::ReplicaSetUpdated),
+                &message,
+            );
+        } else if self.progress_deadline().is_some_and(|at| at < self.cluster.now()) {
+            let message = format!("{subject} has timed out progressing.");
+            self.set_progress(Progress::ProgressDeadlineExceeded, &message);
+        }
+    }
+
+    /// Returns when a rollout in progress times out.
+    fn progress_deadline(&self) -> Option<Timestamp> {
+        let ended = [Progress::NewReplicaSetAvailable, Progress::ProgressDeadlineExceeded];
+        if ended.into_iter().any(|reason| self.has_progress(reason)) {
+            return None;
+        }
+        let since = timestamp_from_json(&self.deployment.condition(PROGRESSING)?["lastUpdateTime"]);
+        since?.checked_add(self.spec.progress_deadline?).ok()
+    }
+
+    /// Whether the status says that all replicas are updated and available, and that no old one is left.
+    pub(super) fn is_complete(&self) -> bool {
+        let status = &self.deployment["status"];
+        let counts = ["/replicas", "/updatedReplicas", "/availableReplicas"];
+        counts.into_iter().all(|count| integer(status, count) == self.spec.replicas)
+            && integer(status, "/observedGeneration") >= self.deployment.generation()
+    }
+
+    /// Records a pause or a resumption, so that paused time does not count towards the progress deadline.
+    pub(super) fn update_paused_condition(&mut self) {
+        if self.has_progress(Progress::ProgressDeadlineExceeded) {
+            return;
+        }
+        if self.spec.paused {
+            self.set_progress(Progress::DeploymentPaused, "Deployment is paused");
+        } else if self.has_progress(Progress::DeploymentPaused) {
+            self.set_progress(Progress::DeploymentResumed, "Deployment is resumed");
+        }
+    }
+
+    fn has_progress(&self, progress: Progress) -> bool {
+        self.deployment.condition(PROGRESSING).is_some_and(|it| it["reason"] == reason(progress))
+    }
+
+    pub(super) fn set_progress(&mut self, progress: Progress, message: &str) {
+        if self.spec.progress_deadline.is_some() {
+            self.set_condition(PROGRESSING, progress.status(), &reason(progress), message);
+        }
+    }
+
+    /// Writes a condition, unless it already has this status and reason.
+    fn set_condition(&mut self, kind: &str, status: &str, reason: &str, message: &str) {
+        let current = self.deployment.condition(kind);
+        if !current.is_some_and(|it| it["status"] == status && it["reason"] == reason) {
+            self.write_condition(kind, status, reason, message);
+        }
+    }
+
+    fn write_condition(&mut self, kind: &str, status: &str, reason: &str, message: &str) {
+        let now = timestamp_to_json(self.cluster.now());
+        let unchanged = self.deployment.condition(kind).filter(|it| it["status"] == status);
+        let condition = json!({
+            "type": kind, "status": status, "reason": reason, "message": message,
+            "lastUpdateTime": now,
+            "lastTransitionTime": unchanged.map_or(&now, |it| &it["lastTransitionTime"]),
+        });
+        replace_condition(&mut self.deployment, kind, Some(condition));
+    }
+}
+
+fn reason(progress: Progress) -> String {
+    format!("{progress:?}")
+}
+
+fn old_replicas(status: &Value) -> i64 {
+    integer(status, "/replicas") - integer(status, "/updatedReplicas")
+}
+
+fn has_progressed(before: &Value, after: &Value) -> bool {
+    let counts = ["/updatedReplicas", "/readyReplicas", "/availableReplicas"];
+    old_replicas(after) < old_replicas(before)
+        || counts.into_iter().any(|count| integer(after, count) > integer(before, count))
+}

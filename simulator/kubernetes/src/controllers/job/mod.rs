@@ -1,0 +1,193 @@
+//! The Job controller, which runs pods until enough have succeeded or a limit is exceeded.
+//!
+//! Invariants: each pod is counted once, even if it is deleted, because it keeps a finalizer until the status lists it.
+//! A Job becomes `Complete` or `Failed` only after all its pods have ended.
+
+mod backoff;
+mod cleanup;
+mod conditions;
+mod tracking;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+
+use self::backoff::FailureBackoff;
+pub(crate) use self::cleanup::{JobTtlController, OrphanedJobPodController};
+use super::{
+    client::{ApiResult, ControllerClient},
+    object::{
+        Meta, ObjectKey, add_finalizer, remove_finalizer, timestamp_from_json, timestamp_to_json,
+    },
+    pods,
+    queue::{Controller, Requeue},
+    unmodelled::unmodelled_job_feature,
+    workload::{self, count_matching, integer},
+};
+use crate::api::{
+    ApiServer, ObjectChange,
+    resource::{JOBS, PODS},
+};
+
+const TRACKING_FINALIZER: &str = "batch.kubernetes.io/job-tracking";
+
+#[derive(Debug, Default)]
+pub(crate) struct JobController {
+    /// The backoff timer of each running Job, by UID.
+    backoffs: BTreeMap<String, FailureBackoff>,
+}
+
+impl Controller for JobController {
+    fn name(&self) -> &'static str {
+        "job-controller"
+    }
+
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
+        if change.is_for_resource(&PODS) {
+            return workload::interested_owners(change, api, &JOBS);
+        }
+        if !change.is_for_resource(&JOBS) {
+            return Vec::new();
+        }
+        if change.deleted {
+            self.backoffs.remove(change.object.uid());
+        }
+        vec![ObjectKey::from_object(&change.object)]
+    }
+
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
+        let stored = cluster.get(&JOBS, &key.namespace, &key.name).filter(|job| {
+            !is_managed_externally(job)
+                && conditions::final_condition(job).is_none()
+                && unmodelled_job_feature(job).is_none()
+        });
+        let Some(stored) = stored else { return Ok(Requeue::No) };
+        let all = cluster.list(&PODS, Some(&key.namespace));
+        let track = |pod: &mut Value| add_finalizer(pod, TRACKING_FINALIZER);
+        let pods = workload::claim_dependents(cluster, &stored, &PODS, all, track)?;
+        let backoff = self.backoffs.entry(stored.uid().to_owned()).or_default();
+        JobSync { cluster, job: (*stored).clone(), stored, pods, backoff }.run()
+    }
+}
+
+fn is_managed_externally(job: &Value) -> bool {
+    !matches!(job.text("/spec/managedBy"), "" | "kubernetes.io/job-controller")
+}
+
+/// The state of one reconcile.
+struct JobSync<'a, 'c> {
+    cluster: &'a mut ControllerClient<'c>,
+    stored: Arc<Value>,
+    /// The Job, with the status that has not been written yet.
+    job: Value,
+    pods: Vec<Arc<Value>>,
+    backoff: &'a mut FailureBackoff,
+}
+
+impl JobSync<'_, '_> {
+    fn run(&mut self) -> ApiResult<Requeue> {
+        // Resuming a Job starts its `activeDeadlineSeconds` again.
+        let is_idle =
+            self.job["status"]["startTime"].is_null() || self.job.condition_is_true("Suspended");
+        if is_idle
+            && !self.is_suspended()
+            && !self.is_outcome_decided()
+            && !self.job.is_terminating()
+        {
+            self.job["status"]["startTime"] = timestamp_to_json(self.cluster.now());
+        }
+        self.count_ended_pods()?;
+        self.decide_outcome();
+        let mut again = Ok(Requeue::No);
+        if self.is_outcome_decided() {
+            for pod in self.active_pods() {
+                workload::delete_pod(self.cluster, &self.job, &pod)?;
+            }
+        } else if !self.job.is_terminating() {
+            self.update_suspended_condition();
+            again = self.manage_pods();
+        }
+        self.reload_pods();
+        self.count_ended_pods()?;
+        self.finish_if_pods_ended();
+        self.write_status()?;
+        self.record_final_event();
+        let deadline = self.active_deadline().filter(|_| !self.is_outcome_decided());
+        Ok(again?.earliest(deadline.map_or(Requeue::No, Requeue::At)))
+    }
+
+    /// Creates or deletes pods. Requeues the Job if a backoff delays a replacement.
+    fn manage_pods(&mut self) -> ApiResult<Requeue> {
+        let mut active = self.active_pods();
+        let count = count_matching(&active, |_| true);
+        let desired = self.desired_active(count);
+        if desired < count {
+            workload::sort_for_deletion(&mut active, |_| ());
+            for pod in active.iter().take(usize::try_from(count - desired).unwrap_or(0)) {
+                // Without the finalizer, the pod does not count as failed.
+                remove_tracking_finalizer(self.cluster, pod)?;
+                workload::delete_pod(self.cluster, &self.job, pod)?;
+            }
+            return Ok(Requeue::No);
+        }
+        let awaited = if self.replaces_terminating_pods() { 0 } else { self.terminating() };
+        let missing = desired - count - awaited;
+        if let Some(end) = self.backoff.end().filter(|end| missing > 0 && *end > self.cluster.now())
+        {
+            return Ok(Requeue::At(end));
+        }
+        let mut pod = workload::build_pod(&self.job);
+        add_finalizer(&mut pod, TRACKING_FINALIZER);
+        workload::create_pods(self.cluster, &self.job, &pod, missing)?;
+        Ok(Requeue::No)
+    }
+
+    fn desired_active(&self, active: i64) -> i64 {
+        let parallelism = integer(&self.job, "/spec/parallelism");
+        let succeeded = integer(&self.job, "/status/succeeded");
+        match self.job["spec"]["completions"].as_i64() {
+            _ if self.is_suspended() => 0,
+            Some(completions) => (completions - succeeded).min(parallelism).max(0),
+            // Without `completions`, the first success means that the work queue is empty.
+            None if succeeded > 0 => active,
+            None => parallelism,
+        }
+    }
+
+    fn reload_pods(&mut self) {
+        self.pods = self.cluster.list(&PODS, Some(self.job.namespace()));
+        self.pods.retain(|pod| pod.controller_uid() == Some(self.job.uid()));
+    }
+
+    fn active_pods(&self) -> Vec<Arc<Value>> {
+        self.pods.iter().filter(|pod| workload::is_active(pod)).cloned().collect()
+    }
+
+    fn terminating(&self) -> i64 {
+        count_matching(&self.pods, |pod| pod.is_terminating() && !pods::is_finished(pod))
+    }
+
+    fn is_suspended(&self) -> bool {
+        self.job["spec"]["suspend"] == true
+    }
+
+    fn replaces_terminating_pods(&self) -> bool {
+        self.job["spec"]["podReplacementPolicy"] != "Failed"
+    }
+
+    fn active_deadline(&self) -> Option<Timestamp> {
+        let seconds = self.job["spec"]["activeDeadlineSeconds"].as_i64()?;
+        let start = timestamp_from_json(&self.job["status"]["startTime"])?;
+        start.checked_add(SignedDuration::from_secs(seconds)).ok().filter(|_| !self.is_suspended())
+    }
+}
+
+fn remove_tracking_finalizer(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
+    if pod.has_finalizer(TRACKING_FINALIZER) {
+        let mut released = pod.clone();
+        remove_finalizer(&mut released, TRACKING_FINALIZER);
+        cluster.update(&PODS, released)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,82 @@
+//! Counts a Job's pods, and writes its status.
+//!
+//! Invariants: a pod that has ended is listed in `status.uncountedTerminatedPods` before it loses its finalizer, and is
+//! added to `succeeded` or `failed` afterwards. A write that fails in between therefore changes no count.
+
+use serde_json::{Value, json};
+
+use super::{JobSync, TRACKING_FINALIZER, remove_tracking_finalizer};
+use crate::{
+    api::resource::JOBS,
+    controllers::{
+        client::ApiResult,
+        object::Meta,
+        pods,
+        workload::{count_matching, integer, set_status_counts},
+    },
+};
+
+const UNCOUNTED: &str = "uncountedTerminatedPods";
+const SUCCEEDED: &str = "succeeded";
+const FAILED: &str = "failed";
+
+impl JobSync<'_, '_> {
+    /// Adds the pods that have ended to `status.succeeded` and `status.failed`, and removes their finalizers.
+    pub(super) fn count_ended_pods(&mut self) -> ApiResult {
+        let mut released = self.pods.clone();
+        released.retain(|pod| {
+            pod.has_finalizer(TRACKING_FINALIZER)
+                && (self.counter_for(pod).is_some() || self.job.is_terminating())
+        });
+        let mut newly_ended = Vec::new();
+        for pod in &released {
+            let Some(counter) = self.counter_for(pod) else { continue };
+            let uids = &mut self.job["status"][UNCOUNTED][counter];
+            let mut list = uids.as_array().cloned().unwrap_or_default();
+            if !list.iter().any(|uid| uid == pod.uid()) {
+                list.push(pod.uid().into());
+                newly_ended.push((&**pod, counter == SUCCEEDED));
+            }
+            *uids = list.into();
+        }
+        if !newly_ended.is_empty() {
+            self.write_status()?;
+            self.backoff.record(&newly_ended);
+        }
+        for pod in &released {
+            remove_tracking_finalizer(self.cluster, pod)?;
+        }
+        for counter in [SUCCEEDED, FAILED] {
+            let status = &self.job["status"];
+            let uncounted = status[UNCOUNTED][counter].as_array().into_iter().flatten();
+            let total = uncounted.fold(integer(status, &format!("/{counter}")), |sum, _| sum + 1);
+            set_status_counts(&mut self.job, &[(counter, total)]);
+        }
+        self.job["status"][UNCOUNTED] = json!({});
+        self.reload_pods();
+        Ok(())
+    }
+
+    /// Returns the status field that counts `pod`, or `None` if the pod has not ended.
+    fn counter_for(&self, pod: &Value) -> Option<&'static str> {
+        let is_given_up = self.replaces_terminating_pods() || self.is_outcome_decided();
+        match pods::phase(pod) {
+            "Succeeded" => Some(SUCCEEDED),
+            "Failed" => Some(FAILED),
+            _ => (pod.is_terminating() && is_given_up).then_some(FAILED),
+        }
+    }
+
+    /// Updates the counts of running pods, and writes the status if it has changed.
+    pub(super) fn write_status(&mut self) -> ApiResult {
+        let active = self.active_pods();
+        set_status_counts(&mut self.job, &[("active", count_matching(&active, |_| true))]);
+        self.job["status"]["ready"] = count_matching(&active, pods::is_ready).into();
+        self.job["status"]["terminating"] = self.terminating().into();
+        if self.job["status"] != self.stored["status"] {
+            self.stored = self.cluster.update_status(&JOBS, self.job.clone())?;
+            self.job = (*self.stored).clone();
+        }
+        Ok(())
+    }
+}

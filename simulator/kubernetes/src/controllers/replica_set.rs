@@ -1,0 +1,137 @@
+//! The ReplicaSet controller, which creates and deletes pods until each set has `spec.replicas` active ones.
+//!
+//! Invariants: a pod that is terminating or has finished does not count, so it is replaced immediately.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{
+    client::{ApiResult, ControllerClient},
+    object::{Meta, ObjectKey, timestamp_to_json},
+    pods,
+    queue::{Controller, Requeue},
+    selector::matches_all,
+    workload::{self, count_matching, integer},
+};
+use crate::api::{
+    ApiError, ApiServer, ObjectChange,
+    resource::{PODS, REPLICA_SETS},
+};
+
+pub(super) const REPLICA_FAILURE: &str = "ReplicaFailure";
+const DELETION_COST_ANNOTATION: &str = "controller.kubernetes.io/pod-deletion-cost";
+
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaSetController;
+
+impl Controller for ReplicaSetController {
+    fn name(&self) -> &'static str {
+        "replicaset-controller"
+    }
+
+    fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
+        if change.is_for_resource(&REPLICA_SETS) {
+            vec![ObjectKey::from_object(&change.object)]
+        } else if change.is_for_resource(&PODS) {
+            workload::interested_owners(change, api, &REPLICA_SETS)
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
+        let Some(set) = cluster.get(&REPLICA_SETS, &key.namespace, &key.name) else {
+            return Ok(Requeue::No);
+        };
+        let mut active = cluster.list(&PODS, Some(&key.namespace));
+        active.retain(|pod| workload::is_active(pod));
+        let active = workload::claim_dependents(cluster, &set, &PODS, active, |_| {})?;
+        let missing = integer(&set, "/spec/replicas") - count_matching(&active, |_| true);
+        let (outcome, reason) = match missing {
+            _ if set.is_terminating() => (Ok(()), ""),
+            1.. => {
+                let pod = workload::build_pod(&set);
+                (workload::create_pods(cluster, &set, &pod, missing).map(drop), "FailedCreate")
+            }
+            _ => (delete_excess_pods(cluster, &set, &active, -missing), "FailedDelete"),
+        };
+        let now = cluster.now();
+        let failure = outcome.as_ref().err().map(|error| (reason, error));
+        let updated = with_status(&set, &active, failure, now);
+        if updated["status"] != set["status"] {
+            cluster.update_status(&REPLICA_SETS, updated)?;
+        }
+        outcome?;
+        let min_ready = integer(&set, "/spec/minReadySeconds");
+        let times = active.iter().filter_map(|pod| pods::available_at(pod, min_ready));
+        let next_available = times.filter(|at| min_ready > 0 && *at > now).min();
+        Ok(next_available.map_or(Requeue::No, Requeue::At))
+    }
+}
+
+/// Deletes `excess` pods. Among equally healthy pods, prefers a low deletion cost, then a crowded node.
+fn delete_excess_pods(
+    cluster: &mut ControllerClient,
+    set: &Value,
+    active: &[Arc<Value>],
+    excess: i64,
+) -> ApiResult {
+    let excess = usize::try_from(excess).unwrap_or(0);
+    if excess == 0 {
+        return Ok(());
+    }
+    let related = related_pods(cluster, set);
+    let mut sorted = active.to_vec();
+    workload::sort_for_deletion(&mut sorted, |pod| {
+        let cost = pod.annotation(DELETION_COST_ANNOTATION).and_then(|it| it.parse::<i32>().ok());
+        let neighbours = count_matching(&related, |it| pods::node_name(it) == pods::node_name(pod));
+        (cost.unwrap_or(0), Reverse(neighbours))
+    });
+    sorted.iter().take(excess).try_for_each(|pod| workload::delete_pod(cluster, set, pod))
+}
+
+/// Returns the active pods of all ReplicaSets that have the same controller as `set`.
+fn related_pods(cluster: &ControllerClient, set: &Value) -> Vec<Arc<Value>> {
+    let Some(owner) = set.controller_uid() else { return Vec::new() };
+    let mut siblings = cluster.list(&REPLICA_SETS, Some(set.namespace()));
+    siblings.retain(|sibling| sibling.controller_uid() == Some(owner));
+    let mut related = cluster.list(&PODS, Some(set.namespace()));
+    related.retain(|pod| {
+        workload::is_active(pod) && siblings.iter().any(|it| pod.controller_uid() == Some(it.uid()))
+    });
+    related
+}
+
+/// Returns `set` with its new status. `failure` is the reason and the error of a failed create or delete.
+fn with_status(
+    set: &Value,
+    active: &[Arc<Value>],
+    failure: Option<(&str, &ApiError)>,
+    now: Timestamp,
+) -> Value {
+    let labels = &set["spec"]["template"]["metadata"]["labels"];
+    let min_ready = integer(set, "/spec/minReadySeconds");
+    let labelled = count_matching(active, |pod| matches_all(labels, &pod["metadata"]["labels"]));
+    let counts = [
+        ("observedGeneration", set.generation()),
+        ("fullyLabeledReplicas", labelled),
+        ("readyReplicas", count_matching(active, pods::is_ready)),
+        ("availableReplicas", count_matching(active, |it| pods::is_available(it, min_ready, now))),
+    ];
+    let mut updated = set.clone();
+    workload::set_status_counts(&mut updated, &counts);
+    updated["status"]["replicas"] = active.len().into();
+    // The condition keeps the first error of a series.
+    if failure.is_some() != set.condition(REPLICA_FAILURE).is_some() {
+        let condition = failure.map(|(reason, error)| {
+            json!({
+                "type": REPLICA_FAILURE, "status": "True", "reason": reason,
+                "message": error.message, "lastTransitionTime": timestamp_to_json(now),
+            })
+        });
+        workload::replace_condition(&mut updated, REPLICA_FAILURE, condition);
+    }
+    updated
+}

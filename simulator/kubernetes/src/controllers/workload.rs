@@ -1,0 +1,188 @@
+//! What the workload controllers share: claiming dependents, creating and deleting pods, and counting replicas.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use serde_json::{Value, json};
+
+use super::{
+    client::{ApiResult, ControllerClient},
+    object::{Meta, ObjectKey, controller_reference, ensure_object_at},
+    pods,
+    selector::selects,
+};
+use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
+
+/// The maximum number of pods that one reconcile creates.
+const MAX_CREATES_PER_RECONCILE: i64 = 500;
+
+/// Returns the objects of `owners` that control the changed object, or that could adopt it.
+pub(super) fn interested_owners(
+    change: &ObjectChange,
+    api: &ApiServer,
+    owners: &Resource,
+) -> Vec<ObjectKey> {
+    let object = &change.object;
+    let states = [Some(object), change.previous.as_ref()].into_iter().flatten();
+    let controllers = states.filter_map(|it| it.controller()).filter(|it| it.kind == owners.kind);
+    let mut keys: Vec<ObjectKey> =
+        controllers.map(|owner| ObjectKey::new(object.namespace(), &owner.name)).collect();
+    if object.controller_uid().is_none() && !change.deleted {
+        let candidates = api.list(owners, Some(object.namespace()));
+        let selecting = candidates.iter().filter(|owner| is_selected_by(object, owner));
+        keys.extend(selecting.map(|owner| ObjectKey::from_object(owner)));
+    }
+    keys.sort();
+    keys.dedup();
+    keys
+}
+
+fn is_selected_by(object: &Value, owner: &Value) -> bool {
+    selects(&owner["spec"]["selector"], &object["metadata"]["labels"])
+}
+
+/// Returns the `candidates` that `owner` controls. First adopts the orphans that its selector matches, and releases
+/// the dependents that it no longer matches. `prepare` edits an orphan as part of its adoption.
+pub(super) fn claim_dependents(
+    cluster: &mut ControllerClient,
+    owner: &Value,
+    r: &Resource,
+    candidates: Vec<Arc<Value>>,
+    prepare: fn(&mut Value),
+) -> ApiResult<Vec<Arc<Value>>> {
+    let mut own = Vec::new();
+    for object in candidates {
+        let is_own = object.controller_uid().map(|uid| uid == owner.uid());
+        match (is_own, is_selected_by(&object, owner)) {
+            (Some(true), true) => own.push(object),
+            (Some(true), false) if !owner.is_terminating() => {
+                cluster.remove_owner_reference(r, &object, owner.uid())?;
+            }
+            (None, true) if !owner.is_terminating() && !object.is_terminating() => {
+                let mut orphan = (*object).clone();
+                prepare(&mut orphan);
+                own.push(cluster.adopt(r, &orphan, owner)?);
+            }
+            _ => {}
+        }
+    }
+    Ok(own)
+}
+
+pub(super) fn is_active(pod: &Value) -> bool {
+    !pods::is_finished(pod) && !pod.is_terminating()
+}
+
+pub(super) fn build_pod(owner: &Value) -> Value {
+    let template = &owner["spec"]["template"];
+    let reference = controller_reference(owner.text("/apiVersion"), owner.text("/kind"), owner);
+    let mut metadata = json!({
+        "generateName": format!("{}-", owner.name()), "namespace": owner.namespace(),
+        "ownerReferences": [reference],
+    });
+    for field in ["labels", "annotations", "finalizers"] {
+        if let Some(value) = template["metadata"].get(field) {
+            metadata[field] = value.clone();
+        }
+    }
+    json!({"metadata": metadata, "spec": template["spec"]})
+}
+
+/// Creates up to `count` copies of `pod`, and records an Event on `owner` for each. Stops at the first error.
+pub(super) fn create_pods(
+    cluster: &mut ControllerClient,
+    owner: &Value,
+    pod: &Value,
+    count: i64,
+) -> ApiResult<i64> {
+    let count = count.clamp(0, MAX_CREATES_PER_RECONCILE);
+    for created in 0..count {
+        match cluster.create(&PODS, pod.clone()) {
+            Ok(pod) => {
+                let message = format!("Created pod: {}", pod.name());
+                cluster.record_event(owner, "SuccessfulCreate", &message);
+            }
+            Err(error) if is_namespace_terminating(&error) => return Ok(created),
+            Err(error) => {
+                cluster.record_warning(owner, "FailedCreate", &format!("Error creating: {error}"));
+                return Err(error);
+            }
+        }
+    }
+    Ok(count)
+}
+
+pub(super) fn is_namespace_terminating(error: &ApiError) -> bool {
+    error.details().is_some_and(|details| details["causes"][0]["reason"] == "NamespaceTerminating")
+}
+
+pub(super) fn delete_pod(cluster: &mut ControllerClient, owner: &Value, pod: &Value) -> ApiResult {
+    let result = cluster.delete_named(&PODS, pod.namespace(), pod.name());
+    match &result {
+        Ok(_) => {
+            cluster.record_event(
+                owner,
+                "SuccessfulDelete",
+                &format!("Deleted pod: {}", pod.name()),
+            );
+        }
+        Err(error) => {
+            cluster.record_warning(owner, "FailedDelete", &format!("Error deleting: {error}"));
+        }
+    }
+    result.map(drop)
+}
+
+/// Sorts pods so that those to delete first come first: unscheduled, then pending, then unready pods. `preference`
+/// breaks ties, followed by the time since a pod became ready, its restarts and its age.
+pub(super) fn sort_for_deletion<K: Ord>(list: &mut [Arc<Value>], preference: impl Fn(&Value) -> K) {
+    list.sort_by_cached_key(|pod| {
+        let phase = ["Unknown", "Running"].iter().position(|it| *it == pods::phase(pod));
+        let progress = (pods::node_name(pod).is_some(), phase, pods::is_ready(pod));
+        let statuses = pod.items("/status/containerStatuses").iter();
+        let restarts = statuses.map(|status| integer(status, "/restartCount")).max();
+        let recency = Reverse((pods::available_at(pod, 0), restarts, pod.created_at()));
+        (progress, preference(pod), recency)
+    });
+}
+
+/// Returns the integer at a JSON pointer, or 0 if it is absent.
+pub(super) fn integer(object: &Value, pointer: &str) -> i64 {
+    object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0)
+}
+
+pub(super) fn count_matching(objects: &[Arc<Value>], matches: impl Fn(&Value) -> bool) -> i64 {
+    objects.iter().map(|object| i64::from(matches(object))).sum()
+}
+
+/// Sets counts in an object's status. Omits those that are zero, as the API server does.
+pub(super) fn set_status_counts(object: &mut Value, counts: &[(&str, i64)]) {
+    let status = ensure_object_at(object, &["status"]);
+    for &(field, count) in counts {
+        match count {
+            0 => status.remove(field),
+            _ => status.insert(field.to_owned(), count.into()),
+        };
+    }
+}
+
+/// Removes the condition of type `kind`, and appends `condition` if there is one.
+pub(super) fn replace_condition(object: &mut Value, kind: &str, condition: Option<Value>) {
+    let others = object.items("/status/conditions").iter().filter(|it| it["type"] != kind);
+    let conditions: Vec<Value> = others.cloned().chain(condition).collect();
+    let status = ensure_object_at(object, &["status"]);
+    if conditions.is_empty() {
+        status.remove("conditions");
+    } else {
+        status.insert("conditions".to_owned(), conditions.into());
+    }
+}
+
+/// Returns the hash suffix of a ControllerRevision's or ReplicaSet's name: FNV-1, written without vowels like all
+/// generated names.
+pub(super) fn template_hash(data: &Value, collisions: i64) -> String {
+    const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+    let text = format!("{data}{collisions}");
+    let mix = |hash: u32, byte: u8| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte);
+    let letter = |digit: u8| char::from(HASH_ALPHABET[usize::from(digit) % HASH_ALPHABET.len()]);
+    text.bytes().fold(0x811c_9dc5_u32, mix).to_string().bytes().map(letter).collect()
+}
