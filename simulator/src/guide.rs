@@ -1,5 +1,8 @@
 //! How to test your own `kube` operator in the simulator.
 //!
+//! For most tests, [`Cluster`](crate::kubernetes::Cluster) from the `simulator-kubernetes` crate is enough, and needs
+//! no build flags. This page adds a simulated network, etcd and full determinism.
+//!
 //! The simulated Kubernetes is not tied to the etcd operator. Any operator written with `kube` runs in it unmodified,
 //! provided that it accepts a [`kube::Client`] from its caller. The client uses a simulated network, but its watches,
 //! caches and retries are the real code. Time is virtual, so waiting an hour costs nothing, and the same seed always

@@ -1,8 +1,12 @@
 //! A simulated Kubernetes: API server, controllers and kubelets.
 //!
+//! To test a `kube` controller, start a [`Cluster`]. [`RestartCheck`] restarts the controller after each of its writes.
+//! The modules are the parts of the cluster, which such a test does not need.
+//!
 //! This crate does not depend on etcd; kubelets start containers through [`runtime`].
 
 pub mod api;
+mod cluster;
 mod compat;
 pub mod control_plane;
 pub mod controllers;
@@ -14,3 +18,10 @@ pub mod proxy;
 pub mod runtime;
 pub mod schema;
 pub mod selector;
+
+pub use cluster::{
+    ApiRequest, Behavior, Cluster, ClusterError, Fault, Requests, RestartCheck, RestartError,
+    RestartFailure, Verb,
+};
+#[cfg(feature = "determinism")]
+pub use simulator_net::determinism;

@@ -154,4 +154,9 @@ pub trait ContainerRuntime: Send {
     }
 
     fn delete_volume(&mut self, volume: &str);
+
+    /// Whether programs run in the containers. If none does, the kubelet can accept any kind of probe or hook.
+    fn runs_programs(&self) -> bool {
+        true
+    }
 }

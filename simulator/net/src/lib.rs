@@ -4,16 +4,28 @@
 //! (real TCP).
 //!
 //! Invariants: killing a host ends the streams that it opened and the tasks that it spawned.
+//!
+//! Without the default feature `determinism`, the crate has only the clock, the trace and the traits.
 
 pub mod clock;
+#[cfg(feature = "determinism")]
 mod compat;
-#[cfg(test)]
+#[cfg(all(test, feature = "determinism"))]
 mod contract;
+#[cfg(feature = "determinism")]
 pub mod determinism;
+#[cfg(not(feature = "determinism"))]
+#[path = "determinism/disabled.rs"]
+pub mod determinism;
+#[cfg(feature = "determinism")]
 mod hosts;
+#[cfg(feature = "determinism")]
 mod loopback;
+#[cfg(feature = "determinism")]
 mod real_listener;
+#[cfg(feature = "determinism")]
 mod real_time;
+#[cfg(feature = "determinism")]
 mod sim;
 mod stream;
 pub mod trace;
@@ -26,10 +38,15 @@ use std::{
     sync::Arc,
 };
 
+#[cfg(feature = "determinism")]
 pub use crate::compat::root::*;
+#[cfg(feature = "determinism")]
 pub use crate::real_listener::RealListener;
+#[cfg(feature = "determinism")]
 pub use loopback::LoopbackNet;
+#[cfg(feature = "determinism")]
 pub use real_time::run_in_real_time;
+#[cfg(feature = "determinism")]
 pub use sim::{Latency, LeakedTasks, SimNet, SimNetOptions};
 pub use stream::{Io, Stream};
 

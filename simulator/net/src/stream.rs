@@ -55,6 +55,7 @@ impl Connection for Stream {
     }
 }
 
+#[cfg(feature = "determinism")]
 impl tonic::transport::server::Connected for Stream {
     type ConnectInfo = ();
 

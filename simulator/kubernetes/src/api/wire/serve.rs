@@ -45,7 +45,7 @@ pub async fn serve(
     let server = HttpServer { api, clock, trace };
     let connections = accept_connections(&server, &mut *listener);
     let controllers = async {
-        server.run_crd_controllers().await;
+        ApiServer::run_crd_controllers(&server.api, clock).await;
         std::future::pending().await
     };
     tokio::select! {
@@ -97,7 +97,7 @@ impl HttpServer {
         let response = match Limited::new(body, MAX_BODY_BYTES).collect().await {
             Ok(body) => {
                 let request = Request::from_parts(head, body.to_bytes());
-                self.wait_while_request_is_delayed(&request).await;
+                ApiServer::wait_while_request_is_delayed(&self.api, self.clock, &request).await;
                 let response = self.api.lock().handle(self.clock.now(), &request);
                 self.trace_request(&request, response.code());
                 response
@@ -108,47 +108,9 @@ impl HttpServer {
             Err(error) => return Err(io::Error::other(error)),
         };
         Ok(match response {
-            ApiResponse::Reply(reply) => reply_to_response(reply),
+            ApiResponse::Reply(reply) => reply.into_http().map(Either::Left),
             ApiResponse::Watch(watch) => self.watch_response(watch),
         })
-    }
-
-    async fn wait_while_request_is_delayed(&self, request: &Request) {
-        let arrived = self.clock.now();
-        loop {
-            let (until, mut changed) = {
-                let mut api = self.api.lock();
-                let until = api.delayed_until(arrived, self.clock.now(), request);
-                (until, api.subscribe_revisions())
-            };
-            let Some(until) = until else { return };
-            tokio::select! {
-                biased;
-                _ = changed.changed() => {}
-                () = tokio::time::sleep_until(self.clock.instant_of(until)) => {}
-            }
-        }
-    }
-
-    /// Runs the API server's CRD controllers whenever they have work due, for as long as this future is polled.
-    async fn run_crd_controllers(&self) {
-        let mut due = self.api.lock().subscribe_crd_due_time();
-        loop {
-            let next = *due.borrow_and_update();
-            let Some(next) = next else {
-                if due.changed().await.is_err() {
-                    return;
-                }
-                continue;
-            };
-            tokio::select! {
-                biased;
-                _ = due.changed() => {}
-                () = tokio::time::sleep_until(self.clock.instant_of(next)) => {
-                    self.api.lock().reconcile_due_crds(self.clock.now());
-                }
-            }
-        }
     }
 
     fn trace_request(&self, request: &Request, code: u16) {
@@ -163,48 +125,105 @@ impl HttpServer {
     }
 
     fn watch_response(&self, watch: Box<Watch>) -> Response<ResponseBody> {
-        let changed = self.api.lock().subscribe_revisions();
-        let state = (self.clone(), watch, changed, None, false);
-        let events = futures::stream::unfold(state, |state| async move {
-            let (server, mut watch, mut changed, mut wake, mut finished) = state;
-            while !finished {
-                if let Some(at) = wake.take() {
-                    tokio::select! {
-                        biased;
-                        gone = changed.changed() => if gone.is_err() { return None },
-                        () = tokio::time::sleep_until(server.clock.instant_of(at)) => {}
-                    }
-                }
-                changed.mark_unchanged();
-                let step = watch.poll_events(&server.api.lock(), server.clock.now());
-                wake = step.next;
-                finished = step.next.is_none();
-                if !step.lines.is_empty() {
-                    let lines: Bytes = step.lines.concat().into();
-                    let state = (server, watch, changed, wake, finished);
-                    return Some((Ok(Frame::data(lines)), state));
-                }
-            }
-            None
-        });
-        let body: WatchEventStream = Box::pin(events);
+        let events = watch.into_stream(Arc::clone(&self.api), self.clock);
+        let body: WatchEventStream = Box::pin(events.map(|lines| Ok(Frame::data(lines))));
         let response = Response::builder().header("content-type", "application/json");
         response.body(Either::Right(StreamBody::new(body))).expect("a constant header is valid")
     }
 }
 
-fn reply_to_response(reply: Reply) -> Response<ResponseBody> {
-    let mut response = Response::builder()
-        .status(reply.code)
-        .header("content-type", reply.content_type)
-        .header("cache-control", "no-cache, private");
-    for warning in &reply.warnings {
-        let text = warning.replace('\\', "\\\\").replace('"', "\\\"");
-        response = response.header("warning", format!("299 - \"{text}\""));
+impl ApiServer {
+    /// Returns once the server may handle `request`.
+    pub(crate) async fn wait_while_request_is_delayed(
+        api: &Mutex<Self>,
+        clock: Clock,
+        request: &Request,
+    ) {
+        let arrived = clock.now();
+        loop {
+            let (until, mut changed) = {
+                let mut api = api.lock();
+                let until = api.delayed_until(arrived, clock.now(), request);
+                (until, api.subscribe_revisions())
+            };
+            let Some(until) = until else { return };
+            tokio::select! {
+                biased;
+                _ = changed.changed() => {}
+                () = tokio::time::sleep_until(clock.instant_of(until)) => {}
+            }
+        }
     }
-    if let Some(seconds) = reply.retry_after {
-        response = response.header("retry-after", seconds);
+
+    /// Runs the API server's CRD controllers whenever they have work due, for as long as this future is polled.
+    pub(crate) async fn run_crd_controllers(api: &Mutex<Self>, clock: Clock) {
+        let mut due = api.lock().subscribe_crd_due_time();
+        loop {
+            let next = *due.borrow_and_update();
+            let Some(next) = next else {
+                if due.changed().await.is_err() {
+                    return;
+                }
+                continue;
+            };
+            tokio::select! {
+                biased;
+                _ = due.changed() => {}
+                () = tokio::time::sleep_until(clock.instant_of(next)) => {
+                    api.lock().reconcile_due_crds(clock.now());
+                }
+            }
+        }
     }
-    let body = || Either::Left(Full::new(reply.body.clone()));
-    response.body(body()).unwrap_or_else(|_| Response::new(body()))
+}
+
+impl Watch {
+    /// Streams the events until the watch ends. Each item is one or more whole lines.
+    pub(crate) fn into_stream(
+        self: Box<Self>,
+        api: Arc<Mutex<ApiServer>>,
+        clock: Clock,
+    ) -> impl Stream<Item = Bytes> + Send {
+        let changed = api.lock().subscribe_revisions();
+        let state = (api, self, changed, None, false);
+        futures::stream::unfold(state, move |state| async move {
+            let (api, mut watch, mut changed, mut wake, mut finished) = state;
+            while !finished {
+                if let Some(at) = wake.take() {
+                    tokio::select! {
+                        biased;
+                        gone = changed.changed() => if gone.is_err() { return None },
+                        () = tokio::time::sleep_until(clock.instant_of(at)) => {}
+                    }
+                }
+                changed.mark_unchanged();
+                let step = watch.poll_events(&api.lock(), clock.now());
+                wake = step.next;
+                finished = step.next.is_none();
+                if !step.lines.is_empty() {
+                    let lines: Bytes = step.lines.concat().into();
+                    return Some((lines, (api, watch, changed, wake, finished)));
+                }
+            }
+            None
+        })
+    }
+}
+
+impl Reply {
+    pub(crate) fn into_http(self) -> Response<Full<Bytes>> {
+        let mut response = Response::builder()
+            .status(self.code)
+            .header("content-type", self.content_type)
+            .header("cache-control", "no-cache, private");
+        for warning in &self.warnings {
+            let text = warning.replace('\\', "\\\\").replace('"', "\\\"");
+            response = response.header("warning", format!("299 - \"{text}\""));
+        }
+        if let Some(seconds) = self.retry_after {
+            response = response.header("retry-after", seconds);
+        }
+        let body = || Full::new(self.body.clone());
+        response.body(body()).unwrap_or_else(|_| Response::new(body()))
+    }
 }

@@ -1,0 +1,213 @@
+//! A container runtime that accepts any image and runs no program. The test decides how each container behaves.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+};
+
+use parking_lot::Mutex;
+use simulator_net::clock::Clock;
+use tokio::sync::Notify;
+
+use super::Cluster;
+use crate::{
+    api::{ApiServer, resource::PODS},
+    object::Meta,
+    runtime::{
+        Container, ContainerId, ContainerRuntime, HttpProbe, RuntimeEvent, Sandbox, Signal,
+        StartFailed,
+    },
+};
+
+const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
+
+/// What a container does. No program runs in it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Behavior {
+    /// It passes its probes and runs until it is stopped. An init container exits with code 0.
+    #[default]
+    Healthy,
+    /// It fails its probes and runs until it is stopped, even if it is an init container.
+    Hang,
+    /// It exits with this code, now and after every restart. Code 0 completes the pod of a Job.
+    Exit(i32),
+    /// Its image cannot be pulled. A container that is already running stays healthy.
+    PullError,
+}
+
+/// The behavior of containers.
+impl Cluster {
+    /// Sets the behavior of all running and future containers whose `image` is exactly this text.
+    pub fn set_image_behavior(&self, image: &str, behavior: Behavior) {
+        let api = self.server.api.lock();
+        let mut runtime = self.containers.lock();
+        runtime.by_image.insert(image.to_owned(), behavior);
+        runtime.end_finished_containers(&api);
+    }
+
+    /// Sets the behavior of all running and future containers of the pod with this name, whatever their images. To
+    /// crash a pod once, set [`Behavior::Exit`] and then [`Behavior::Healthy`].
+    pub fn set_pod_behavior(&self, namespace: &str, name: &str, behavior: Behavior) {
+        let api = self.server.api.lock();
+        let mut runtime = self.containers.lock();
+        runtime.by_pod.insert((namespace.to_owned(), name.to_owned()), behavior);
+        runtime.end_finished_containers(&api);
+    }
+}
+
+/// The namespace and name of a pod.
+type PodName = (String, String);
+
+struct RunningContainer {
+    pod: PodName,
+    name: String,
+    image: String,
+}
+
+pub(super) struct IdleRuntime {
+    clock: Clock,
+    /// Tells the kubelets that there are events.
+    wake: Arc<Notify>,
+    /// Tells [`run_containers`] that a container has started.
+    started: Arc<Notify>,
+    by_image: BTreeMap<String, Behavior>,
+    by_pod: BTreeMap<PodName, Behavior>,
+    /// The pods that have a sandbox, by UID.
+    sandboxes: BTreeMap<String, PodName>,
+    running: BTreeMap<ContainerId, RunningContainer>,
+    events: Vec<RuntimeEvent>,
+    sandbox_count: u32,
+    container_count: u64,
+}
+
+/// Ends containers that exit right after their start. The runtime cannot do so itself, because only the pod's spec
+/// says which are init containers, and the API server is locked while a kubelet calls the runtime.
+pub(super) async fn run_containers(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mutex<IdleRuntime>>) {
+    let started = Arc::clone(&runtime.lock().started);
+    loop {
+        started.notified().await;
+        let api = api.lock();
+        runtime.lock().end_finished_containers(&api);
+    }
+}
+
+impl IdleRuntime {
+    pub(super) fn new(clock: Clock, wake: Arc<Notify>) -> Self {
+        Self {
+            clock,
+            wake,
+            started: Arc::default(),
+            by_image: BTreeMap::new(),
+            by_pod: BTreeMap::new(),
+            sandboxes: BTreeMap::new(),
+            running: BTreeMap::new(),
+            events: Vec::new(),
+            sandbox_count: 0,
+            container_count: 0,
+        }
+    }
+
+    fn behavior(&self, container: &RunningContainer) -> Behavior {
+        let chosen = self.by_pod.get(&container.pod).or(self.by_image.get(&container.image));
+        chosen.copied().unwrap_or_default()
+    }
+
+    fn end_finished_containers(&mut self, api: &ApiServer) {
+        let exit_code = |container: &RunningContainer| match self.behavior(container) {
+            Behavior::Exit(code) => Some(code),
+            Behavior::Hang => None,
+            Behavior::Healthy | Behavior::PullError => {
+                is_init_container(api, container).then_some(0)
+            }
+        };
+        let running = self.running.iter();
+        let ended: Vec<_> = running.filter_map(|(id, it)| Some((*id, exit_code(it)?))).collect();
+        for (id, code) in ended {
+            self.end_container(id, code);
+        }
+    }
+
+    fn end_container(&mut self, container: ContainerId, code: i32) {
+        if self.running.remove(&container).is_some() {
+            let at = self.clock.now();
+            self.report(RuntimeEvent::Exited { container, code, out_of_memory: false, at });
+        }
+    }
+
+    fn report(&mut self, event: RuntimeEvent) {
+        self.events.push(event);
+        self.wake.notify_one();
+    }
+}
+
+fn is_init_container(api: &ApiServer, container: &RunningContainer) -> bool {
+    let (namespace, name) = &container.pod;
+    api.get(&PODS, namespace, name).is_some_and(|pod| {
+        pod.items("/spec/initContainers").iter().any(|it| it.text("/name") == container.name)
+    })
+}
+
+impl ContainerRuntime for IdleRuntime {
+    fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
+        let pod = (sandbox.namespace.clone(), sandbox.name.clone());
+        self.sandboxes.insert(sandbox.uid.clone(), pod);
+        self.sandbox_count += 1;
+        Ok(Ipv4Addr::from_bits(POD_NETWORK.to_bits() + self.sandbox_count).into())
+    }
+
+    fn remove_sandbox(&mut self, pod_uid: &str) {
+        self.sandboxes.remove(pod_uid);
+    }
+
+    fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
+        let failed = |reason: &str, message| StartFailed { reason: reason.to_owned(), message };
+        let Some(pod) = self.sandboxes.get(pod_uid).cloned() else {
+            return Err(failed("CreateContainerError", "the pod has no sandbox".to_owned()));
+        };
+        let (name, image) = (container.name.clone(), container.image.clone());
+        let container = RunningContainer { pod, name, image };
+        if self.behavior(&container) == Behavior::PullError {
+            let message = format!("failed to resolve reference {:?}: not found", container.image);
+            return Err(failed("ErrImagePull", message));
+        }
+        self.container_count += 1;
+        let id = ContainerId(self.container_count);
+        self.running.insert(id, container);
+        self.started.notify_one();
+        Ok(id)
+    }
+
+    fn refresh_files(&mut self, _: ContainerId, _: &str, _: &BTreeMap<String, Vec<u8>>) {}
+
+    fn signal(&mut self, container: ContainerId, signal: Signal) {
+        let code = match signal {
+            Signal::Terminate => 143,
+            Signal::Kill => 137,
+        };
+        self.end_container(container, code);
+    }
+
+    fn probe(&mut self, container: ContainerId, _: &HttpProbe, token: u64) {
+        let result = match self.running.get(&container).map(|it| self.behavior(it)) {
+            Some(Behavior::Healthy | Behavior::PullError) => Ok(200),
+            Some(Behavior::Hang | Behavior::Exit(_)) | None => Err("connection refused".to_owned()),
+        };
+        self.report(RuntimeEvent::Probed { container, token, result });
+    }
+
+    fn observe(&mut self) -> Vec<RuntimeEvent> {
+        std::mem::take(&mut self.events)
+    }
+
+    fn logs(&self, _: ContainerId) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn delete_volume(&mut self, _: &str) {}
+
+    fn runs_programs(&self) -> bool {
+        false
+    }
+}

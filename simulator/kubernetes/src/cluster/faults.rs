@@ -1,0 +1,302 @@
+//! Faults in the requests and watches of the controller under test.
+//!
+//! Invariants: a fault counts as fired only when it changed what a client saw.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use super::{ApiRequest, Cluster, Verb};
+use crate::api::ApiError;
+
+/// Selects the requests that a fault affects. By default, that is only the next matching request.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Requests {
+    /// `None` matches every write.
+    target: Option<(Verb, String)>,
+    name: Option<String>,
+    skip: usize,
+    times: usize,
+}
+
+impl Requests {
+    /// Selects requests by verb and resource. As in a Role, `resource` is a plural name such as `deployments`, and a
+    /// subresource is selected only by its own name, such as `deployments/status`.
+    pub fn new(verb: Verb, resource: &str) -> Self {
+        Self { target: Some((verb, resource.to_owned())), ..Self::writes() }
+    }
+
+    /// Selects creates, updates, patches and deletes of any resource.
+    pub fn writes() -> Self {
+        Self { target: None, name: None, skip: 0, times: 1 }
+    }
+
+    /// Selects only requests for an object with this name.
+    pub fn named(self, name: &str) -> Self {
+        Self { name: Some(name.to_owned()), ..self }
+    }
+
+    /// Lets the first `count` matching requests pass.
+    pub fn skip(self, count: usize) -> Self {
+        Self { skip: count, ..self }
+    }
+
+    /// Affects `count` matching requests. With `usize::MAX`, the fault lasts until [`Fault::heal`].
+    pub fn times(self, count: usize) -> Self {
+        Self { times: count, ..self }
+    }
+
+    fn matches(&self, call: &ApiRequest) -> bool {
+        let is_target = match &self.target {
+            Some((verb, resource)) => *verb == call.verb && *resource == call.resource,
+            None => call.verb.is_write(),
+        };
+        is_target && (self.name.is_none() || self.name == call.name)
+    }
+}
+
+/// An injected fault. Dropping this handle does not heal the fault.
+#[derive(Clone, Debug)]
+#[must_use = "check `fired()`: a fault that never fires tests nothing"]
+pub struct Fault {
+    table: FaultTable,
+    index: usize,
+}
+
+impl Fault {
+    /// Returns how many requests the fault has affected, events it has held back, or watches it has expired.
+    #[must_use]
+    pub fn fired(&self) -> usize {
+        self.table.0.borrow()[self.index].fired
+    }
+
+    /// Ends the fault. A stalled watch then delivers the events that it held back.
+    pub fn heal(&self) {
+        self.table.0.send_modify(|rules| rules[self.index].is_healed = true);
+    }
+}
+
+/// Faults. They affect [`Cluster::controller_client`] and [`Cluster::service_account_client`], but not
+/// [`Cluster::client`].
+impl Cluster {
+    /// Answers requests with a `Status` of this HTTP code, such as 409, 429 or 500. The API server never sees them.
+    ///
+    /// # Panics
+    /// If `code` is not between 400 and 599.
+    pub fn fail(&self, requests: Requests, code: u16) -> Fault {
+        assert!((400..600).contains(&code), "{code} is not an HTTP error code; use 400 to 599");
+        self.server.faults.add(requests, Effect::Fail(code))
+    }
+
+    /// Delays requests on their way to the API server.
+    pub fn delay(&self, requests: Requests, delay: Duration) -> Fault {
+        self.server.faults.add(requests, Effect::Delay(delay))
+    }
+
+    /// Lets the API server apply requests, then resets the connection instead of replying. A request that the API
+    /// server rejects gets its reply and is not counted.
+    pub fn lose_reply(&self, requests: Requests) -> Fault {
+        self.server.faults.add(requests, Effect::LoseReply)
+    }
+
+    /// Holds back the events of all watches of `resource` until [`Fault::heal`], so that the controller's cache goes
+    /// stale. Gets and lists stay current.
+    pub fn stall_watches(&self, resource: &str) -> Fault {
+        self.server.faults.add(all_watches(resource), Effect::Stall)
+    }
+
+    /// Expires the resource versions of `resource`. Open watches end with `410 Expired` and lose the events that were
+    /// held back, and so does a watch that resumes from an earlier version. The controller has to list again.
+    pub fn expire_watches(&self, resource: &str) -> Fault {
+        let revision = self.server.api.lock().revision();
+        self.server.faults.add(all_watches(resource), Effect::Expire { revision })
+    }
+}
+
+fn all_watches(resource: &str) -> Requests {
+    Requests::new(Verb::Watch, resource).times(usize::MAX)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Effect {
+    Fail(u16),
+    Delay(Duration),
+    LoseReply,
+    Stall,
+    Expire { revision: u64 },
+}
+
+#[derive(Debug)]
+struct Rule {
+    requests: Requests,
+    effect: Effect,
+    skipped: usize,
+    fired: usize,
+    is_healed: bool,
+}
+
+impl Rule {
+    fn applies_to(&self, call: &ApiRequest) -> bool {
+        !self.is_healed && self.fired < self.requests.times && self.requests.matches(call)
+    }
+}
+
+/// All faults of a cluster, in the order of injection. Watches subscribe to its changes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FaultTable(watch::Sender<Vec<Rule>>);
+
+impl FaultTable {
+    fn add(&self, requests: Requests, effect: Effect) -> Fault {
+        let mut index = 0;
+        self.0.send_modify(|rules| {
+            index = rules.len();
+            rules.push(Rule { requests, effect, skipped: 0, fired: 0, is_healed: false });
+        });
+        Fault { table: self.clone(), index }
+    }
+
+    /// Fires the oldest fault that applies to `call` and that `select` accepts, given its index and effect.
+    fn fire<T>(&self, call: &ApiRequest, select: impl Fn(usize, Effect) -> Option<T>) -> Option<T> {
+        let mut chosen = None;
+        // Counters do not concern the watches, so this reports no change.
+        self.0.send_if_modified(|rules| {
+            for (index, rule) in rules.iter_mut().enumerate().filter(|it| it.1.applies_to(call)) {
+                let Some(selected) = select(index, rule.effect) else { continue };
+                if rule.skipped < rule.requests.skip {
+                    rule.skipped += 1;
+                } else if chosen.is_none() {
+                    rule.fired += 1;
+                    chosen = Some(selected);
+                }
+            }
+            false
+        });
+        chosen
+    }
+
+    pub(super) fn take_delay(&self, call: &ApiRequest) -> Option<Duration> {
+        self.fire(call, |_, effect| match effect {
+            Effect::Delay(delay) => Some(delay),
+            _ => None,
+        })
+    }
+
+    pub(super) fn take_failure(&self, call: &ApiRequest) -> Option<ApiError> {
+        self.fire(call, |_, effect| match effect {
+            Effect::Fail(code) => {
+                Some(ApiError::new(code, status_reason(code), format!("injected fault: {call}")))
+            }
+            _ => None,
+        })
+    }
+
+    pub(super) fn take_lost_reply(&self, call: &ApiRequest) -> bool {
+        self.fire(call, |_, effect| (effect == Effect::LoseReply).then_some(())).is_some()
+    }
+
+    /// Applies present and future faults to a watch. `from` is the revision after which it starts, if it needs one.
+    pub(super) fn apply_to_watch(
+        &self,
+        call: &ApiRequest,
+        from: Option<u64>,
+        events: BoxStream<'static, Bytes>,
+    ) -> BoxStream<'static, Bytes> {
+        let older_faults = self.0.borrow().len();
+        let (table, call) = (self.clone(), call.clone());
+        let watch = FaultyWatch { table, call, from, older_faults, events };
+        let lines = stream::unfold(Some(watch), |watch| async {
+            let mut watch = watch?;
+            Some(match watch.next_lines().await? {
+                Ok(lines) => (lines, Some(watch)),
+                Err(error) => {
+                    let event = json!({"type": "ERROR", "object": error.to_status()});
+                    (format!("{event}\n").into(), None)
+                }
+            })
+        });
+        lines.boxed()
+    }
+}
+
+struct FaultyWatch {
+    table: FaultTable,
+    call: ApiRequest,
+    from: Option<u64>,
+    /// How many faults had been injected when the watch was opened.
+    older_faults: usize,
+    events: BoxStream<'static, Bytes>,
+}
+
+impl FaultyWatch {
+    /// Returns the next events, an error that ends the watch, or `None` if the API server has ended it.
+    async fn next_lines(&mut self) -> Option<Result<Bytes, ApiError>> {
+        let mut faults = self.table.0.subscribe();
+        let mut held = Vec::new();
+        loop {
+            if let Some(error) = self.take_expiry() {
+                return Some(Err(error));
+            }
+            if !held.is_empty() && !self.is_stalled() {
+                return Some(Ok(held.into()));
+            }
+            tokio::select! {
+                biased;
+                _ = faults.changed() => {}
+                lines = self.events.next() => {
+                    let lines = lines?;
+                    self.count_stalled_events(&lines);
+                    held.extend_from_slice(&lines);
+                }
+            }
+        }
+    }
+
+    fn take_expiry(&self) -> Option<ApiError> {
+        self.table.fire(&self.call, |index, effect| {
+            let Effect::Expire { revision } = effect else { return None };
+            let was_open = index >= self.older_faults;
+            (was_open || self.from.is_some_and(|from| from < revision))
+                .then(|| ApiError::expired(format!("too old resource version ({revision})")))
+        })
+    }
+
+    fn is_stalled(&self) -> bool {
+        let rules = self.table.0.borrow();
+        rules.iter().any(|rule| rule.effect == Effect::Stall && rule.applies_to(&self.call))
+    }
+
+    fn count_stalled_events(&self, lines: &[u8]) {
+        if !self.is_stalled() {
+            return;
+        }
+        let events = serde_json::Deserializer::from_slice(lines).into_iter::<Value>();
+        for _ in events.flatten().filter(|event| event["type"] != "BOOKMARK") {
+            self.table.fire(&self.call, |_, effect| (effect == Effect::Stall).then_some(()));
+        }
+    }
+}
+
+/// Returns the `reason` that kube-apiserver usually sends with an HTTP status code.
+fn status_reason(code: u16) -> &'static str {
+    match code {
+        400 => "BadRequest",
+        401 => "Unauthorized",
+        403 => "Forbidden",
+        404 => "NotFound",
+        409 => "Conflict",
+        410 => "Expired",
+        422 => "Invalid",
+        429 => "TooManyRequests",
+        500 => "InternalError",
+        503 => "ServiceUnavailable",
+        504 => "Timeout",
+        _ => "",
+    }
+}

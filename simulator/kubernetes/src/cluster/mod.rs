@@ -1,0 +1,156 @@
+//! A cluster that runs inside a test's own tokio runtime, for testing any `kube` controller.
+//!
+//! Invariants: clusters share no mutable state. Locks are taken in the order API server, control plane, containers.
+
+mod containers;
+mod error;
+mod faults;
+mod manifests;
+mod request;
+mod restart;
+mod service;
+mod wait;
+
+use std::{sync::Arc, time::Duration};
+
+use jiff::{SignedDuration, Timestamp};
+use kube::Client;
+use parking_lot::Mutex;
+use simulator_net::{clock::Clock, trace::Trace};
+use tokio::{
+    sync::{Notify, watch},
+    task::JoinSet,
+};
+
+pub use self::{
+    containers::Behavior,
+    error::ClusterError,
+    faults::{Fault, Requests},
+    request::{ApiRequest, Verb},
+    restart::{RestartCheck, RestartError, RestartFailure},
+};
+use self::{
+    containers::IdleRuntime,
+    service::{Caller, Server},
+};
+use crate::{
+    api::ApiServer,
+    control_plane::{
+        ControlPlane, ControlPlaneOptions, ControlPlaneTaskSignals, container_log_callback,
+        run_control_plane,
+    },
+};
+
+/// The age of a cluster when the test gets it. By then, its nodes and default ServiceAccounts exist.
+const INITIAL_AGE: SignedDuration = SignedDuration::from_secs(1);
+const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How many lines of recent activity a failed wait shows.
+const RECENT_ACTIVITY_LINES: usize = 12;
+
+/// An in-memory Kubernetes cluster: an API server, the built-in controllers, a scheduler and three nodes.
+///
+/// It follows tokio's clock, so with `start_paused = true` waiting takes no real time. Dropping it stops its tasks,
+/// ends its watches and makes all further requests fail.
+///
+/// ```
+/// use k8s_openapi::api::core::v1::Pod;
+/// use simulator_kubernetes::Cluster;
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), simulator_kubernetes::ClusterError> {
+/// let cluster = Cluster::start();
+/// cluster.apply("{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: nginx}]}}")?;
+/// let pods = kube::Api::<Pod>::default_namespaced(cluster.client());
+/// cluster.wait_for(&pods, "a", |pod| pod.status.as_ref().is_some_and(|it| it.pod_ip.is_some())).await?;
+/// # Ok(())
+/// # }
+/// ```
+pub struct Cluster {
+    server: Arc<Server>,
+    containers: Arc<Mutex<IdleRuntime>>,
+    wait_timeout: Duration,
+    /// Aborts the tasks when dropped.
+    _tasks: JoinSet<()>,
+}
+
+impl Cluster {
+    /// Starts a cluster in the current tokio runtime. Its clock starts at the current time.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    #[must_use]
+    pub fn start() -> Self {
+        Self::start_with_seed(0)
+    }
+
+    /// Like [`Cluster::start`], with another seed for UIDs, generated names and the delays of the control plane.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    #[must_use]
+    pub fn start_with_seed(seed: u64) -> Self {
+        #[expect(clippy::disallowed_methods, reason = "controllers compare with the system time")]
+        let clock = Clock::starting_at(Timestamp::now());
+        let wake = Arc::new(Notify::new());
+        let mut containers = IdleRuntime::new(clock, Arc::clone(&wake));
+        let (mut api, plane) = bootstrap(seed, clock.now(), &mut containers);
+        let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
+        api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
+        let api = Arc::new(Mutex::new(api));
+        let trace = Trace::new(clock, RECENT_ACTIVITY_LINES);
+        let server = Arc::new(Server::new(Arc::clone(&api), clock, trace.clone()));
+
+        let mut tasks = JoinSet::new();
+        let signals = ControlPlaneTaskSignals { wake, standstill: watch::channel(false).1 };
+        let runtime = containers.clone();
+        tasks.spawn(run_control_plane(Arc::clone(&api), plane, runtime, signals, clock, trace));
+        tasks.spawn(containers::run_containers(Arc::clone(&api), Arc::clone(&containers)));
+        tasks.spawn(async move { ApiServer::run_crd_controllers(&api, clock).await });
+        Self { server, containers, wait_timeout: DEFAULT_WAIT_TIMEOUT, _tasks: tasks }
+    }
+
+    /// Returns a client for the test itself. It may do everything, and no fault affects it.
+    #[must_use]
+    pub fn client(&self) -> Client {
+        self.server.client(Caller::Test)
+    }
+
+    /// Returns a client for the controller under test. It may do everything, and faults affect it.
+    #[must_use]
+    pub fn controller_client(&self) -> Client {
+        self.server.client(Caller::controller(None))
+    }
+
+    /// Like [`Cluster::controller_client`], but with only the permissions that RBAC grants to a ServiceAccount. The
+    /// client's default namespace is that of the account.
+    #[must_use]
+    pub fn service_account_client(&self, namespace: &str, name: &str) -> Client {
+        self.server.client(Caller::controller(Some((namespace.to_owned(), name.to_owned()))))
+    }
+
+    /// Returns the API server's message for each distinct request that RBAC has denied. It names the account, the verb
+    /// and the resource.
+    #[must_use]
+    pub fn denied_requests(&self) -> Vec<String> {
+        self.server.api.lock().rbac_denials().iter().cloned().collect()
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        self.server.stop();
+    }
+}
+
+/// Creates a cluster of [`INITIAL_AGE`], and runs its control plane up to `now`.
+fn bootstrap(seed: u64, now: Timestamp, containers: &mut IdleRuntime) -> (ApiServer, ControlPlane) {
+    let created = now - INITIAL_AGE;
+    let mut api = ApiServer::new_at_time(seed, created);
+    let mut plane = ControlPlane::new(ControlPlaneOptions { seed, ..Default::default() });
+    let mut due = Some(created);
+    while let Some(at) = due.filter(|at| *at <= now) {
+        due = plane.step(&mut api, containers, at);
+    }
+    plane.take_trace_entries();
+    (api, plane)
+}

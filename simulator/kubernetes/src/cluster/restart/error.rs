@@ -1,0 +1,73 @@
+//! The ways in which a [`RestartCheck`](super::RestartCheck) fails.
+
+use std::{fmt, io};
+
+use crate::cluster::{ApiRequest, request::list_requests};
+
+/// A failed restart check. `Debug` prints the message, so that `unwrap` is readable.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub struct RestartError {
+    /// The write after which the controller was restarted, and its number from 1. `None` in an undisturbed run.
+    pub restart: Option<(usize, Box<ApiRequest>)>,
+    pub failure: RestartFailure,
+}
+
+/// What went wrong in one run of a restart check.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestartFailure {
+    /// The restart changed the settled state: the controller is not idempotent.
+    #[error("the cluster settled in a different state (- without the restart, + with it):\n{diff}")]
+    Diverged { diff: String },
+    /// Two undisturbed runs differ, so no difference can be blamed on a restart.
+    #[error(
+        "two runs settled in different states; exclude random fields with `RestartCheck::ignore`:\n{diff}"
+    )]
+    NotRepeatable { diff: String },
+    /// There was no write to restart after.
+    #[error(
+        "the controller changed no object; check that it uses the given client, and that the setup gives it work"
+    )]
+    NeverWrote,
+    /// The controller kept changing objects, or kept sending an invalid write.
+    #[error(
+        "the controller never stopped writing; its last writes were:{}",
+        list_requests(.last_writes)
+    )]
+    NeverSettled { last_writes: Vec<String> },
+    /// The controller, a task or a step panicked.
+    #[error("the controller, a task or a step {message}")]
+    Panicked { message: String },
+    /// The controller's future completed.
+    #[error("the controller returned; it must run until it is dropped")]
+    Returned,
+    /// The controller's ServiceAccount lacks a permission.
+    #[error("RBAC denied these requests; add them to the controller's role:{}", list_requests(.requests))]
+    Denied { requests: Vec<String> },
+    /// The operating system refused to create the check's thread or runtime.
+    #[error("cannot create the check's thread or runtime: {0}")]
+    Runtime(#[source] io::Error),
+}
+
+impl From<RestartFailure> for RestartError {
+    fn from(failure: RestartFailure) -> Self {
+        Self { restart: None, failure }
+    }
+}
+
+impl fmt::Display for RestartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.restart {
+            Some((number, write)) => write!(f, "with a restart after write {number} ({write}), ")?,
+            None => write!(f, "without a restart, ")?,
+        }
+        write!(f, "{}", self.failure)
+    }
+}
+
+impl fmt::Debug for RestartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

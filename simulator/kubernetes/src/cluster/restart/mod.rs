@@ -1,0 +1,226 @@
+//! Restarts a controller after each of its writes in turn, and compares the states that the cluster settles in.
+//!
+//! Invariants: every run has its own cluster and its own tokio runtime with a paused clock. A run that cannot be
+//! compared fails the check.
+
+mod error;
+mod panics;
+mod process;
+mod state;
+
+use std::{convert::Infallible, panic::resume_unwind, thread, time::Duration};
+
+use futures::future::LocalBoxFuture;
+use kube::Client;
+use tokio::time::{sleep, timeout};
+
+pub use self::error::{RestartError, RestartFailure};
+pub(super) use self::process::Process;
+use self::{process::WriteLog, state::ClusterState};
+use super::{
+    ApiRequest, Cluster,
+    service::{Account, Caller},
+};
+
+/// Longer than the five minutes after which many controllers requeue.
+const DEFAULT_QUIET_PERIOD: Duration = Duration::from_secs(6 * 60);
+/// The controller must settle within this many quiet periods after each step.
+const MAX_QUIET_PERIODS: u32 = 10;
+/// Ends a run with a write loop early. Waiting for the timeout would take minutes of real time.
+const MAX_WRITES: usize = 1_000;
+/// How long the controller is down.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// Unoptimized controller futures are large.
+const STACK_BYTES: usize = 8 << 20;
+
+/// Checks that a controller reaches the same state wherever it crashes.
+///
+/// The check first runs the controller undisturbed. Then, for each write, it repeats the run in a new cluster, kills
+/// the controller after the write is stored but before the reply arrives, and starts it again. Tasks that the killed
+/// controller spawned get no further replies and cannot write.
+///
+/// A *write* is a request that changes an object other than an Event or a Lease. The comparison ignores those two
+/// kinds, and values that the cluster assigns: UIDs, resource versions, generations, managed fields, timestamps,
+/// generated name suffixes, IP addresses, node ports, container IDs and the node of a pod.
+#[must_use = "call `run`"]
+pub struct RestartCheck<'a> {
+    setup: Box<dyn Step + 'a>,
+    controller: Box<dyn Fn(Client) -> LocalBoxFuture<'a, ()> + Send + 'a>,
+    steps: Vec<Box<dyn Step + 'a>>,
+    account: Option<Account>,
+    ignored: Vec<(String, String)>,
+    quiet_period: Duration,
+}
+
+/// An `AsyncFn(&Cluster)` that can be boxed.
+trait Step: Send {
+    fn run<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, ()>;
+}
+
+impl<F: AsyncFn(&Cluster) + Send> Step for F {
+    fn run<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, ()> {
+        Box::pin(self(cluster))
+    }
+}
+
+/// The result of one run.
+struct Outcome {
+    /// The settled state after the setup and after each step.
+    states: Vec<ClusterState>,
+    writes: usize,
+}
+
+impl<'a> RestartCheck<'a> {
+    /// `setup` prepares each new cluster before the controller starts. `controller` runs the controller with the given
+    /// client until it is dropped, and must create all in-memory state anew on each call.
+    pub fn new<F: Future<Output = ()> + 'a>(
+        setup: impl AsyncFn(&Cluster) + Send + 'a,
+        controller: impl Fn(Client) -> F + Send + 'a,
+    ) -> Self {
+        Self {
+            setup: Box::new(setup),
+            controller: Box::new(move |client| Box::pin(controller(client))),
+            steps: Vec::new(),
+            account: None,
+            ignored: Vec::new(),
+            quiet_period: DEFAULT_QUIET_PERIOD,
+        }
+    }
+
+    /// Adds a step, such as an edit or a deletion, that runs once the controller has settled. The states before and
+    /// after every step are compared.
+    pub fn then(mut self, step: impl AsyncFn(&Cluster) + Send + 'a) -> Self {
+        self.steps.push(Box::new(step));
+        self
+    }
+
+    /// Runs the controller as this ServiceAccount. A denied request fails the check.
+    pub fn service_account(self, namespace: &str, name: &str) -> Self {
+        Self { account: Some((namespace.to_owned(), name.to_owned())), ..self }
+    }
+
+    /// Ignores a field that is meant to differ, such as a random password. `pointer` is a JSON pointer as the diff
+    /// prints it, for example `ignore("Secret", "/data/password")`.
+    pub fn ignore(mut self, kind: &str, pointer: &str) -> Self {
+        self.ignored.push((kind.to_owned(), pointer.to_owned()));
+        self
+    }
+
+    /// Sets how long the controller must make no write to count as settled. The default is six minutes of virtual
+    /// time. It must settle within ten such periods after each step, and within 1,000 writes in all. A controller that
+    /// keeps sending a write that the API server rejects as invalid has not settled.
+    pub fn quiet_period(self, quiet_period: Duration) -> Self {
+        Self { quiet_period, ..self }
+    }
+
+    /// Runs the check, and returns the writes after which it restarted the controller. It blocks while it runs in
+    /// virtual time on a thread of its own, so it works in both `#[test]` and `#[tokio::test]`.
+    ///
+    /// To notice panics in spawned tasks, the first call wraps the process's panic hook.
+    ///
+    /// # Errors
+    /// If a restart changes a settled state, or a run cannot be compared; see [`RestartFailure`].
+    pub fn run(self) -> Result<Vec<ApiRequest>, RestartError> {
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().name("restart check".to_owned());
+            let thread = thread.stack_size(STACK_BYTES).spawn_scoped(scope, move || self.compare());
+            let thread = thread.map_err(RestartFailure::Runtime)?;
+            thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+        })
+    }
+
+    fn compare(&self) -> Result<Vec<ApiRequest>, RestartError> {
+        let expected = self.run_once(&WriteLog::killing_after(None))?;
+        // A second undisturbed run keeps random values from being blamed on a restart.
+        let repeated = self.run_once(&WriteLog::killing_after(None))?;
+        if let Some(diff) = state::diff(&expected.states, &repeated.states) {
+            return Err(RestartFailure::NotRepeatable { diff }.into());
+        }
+        let mut restarts = Vec::new();
+        for number in 1..=expected.writes.max(repeated.writes) {
+            let log = WriteLog::killing_after(Some(number));
+            let failed = |failure| RestartError { restart: log.fatal_write(), failure };
+            let actual = self.run_once(&log).map_err(failed)?;
+            if let Some(diff) = state::diff(&expected.states, &actual.states) {
+                return Err(failed(match log.fatal_write() {
+                    Some(_) => RestartFailure::Diverged { diff },
+                    None => RestartFailure::NotRepeatable { diff },
+                }));
+            }
+            restarts.extend(log.fatal_write().map(|it| *it.1));
+        }
+        if restarts.is_empty() { Err(RestartFailure::NeverWrote.into()) } else { Ok(restarts) }
+    }
+
+    fn run_once(&self, log: &WriteLog) -> Result<Outcome, RestartFailure> {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().start_paused(true).build();
+        let runtime = runtime.map_err(RestartFailure::Runtime)?;
+        let run = async {
+            let cluster = Cluster::start();
+            self.setup.run(&cluster).await;
+            let outcome = tokio::select! {
+                biased;
+                Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
+                () = log.wait_for_more_attempts_than(MAX_WRITES) => Err(log.never_settled()),
+                outcome = self.run_steps(&cluster, log) => outcome,
+            };
+            let requests = cluster.denied_requests();
+            if requests.is_empty() { outcome } else { Err(RestartFailure::Denied { requests }) }
+        };
+        panics::catch_all(|| runtime.block_on(run))
+            .map_err(|message| RestartFailure::Panicked { message })?
+    }
+
+    async fn supervise_controller(
+        &self,
+        cluster: &Cluster,
+        log: &WriteLog,
+    ) -> Result<Infallible, RestartFailure> {
+        loop {
+            let process = log.start_process();
+            let (account, client_process) = (self.account.clone(), Some(process.clone()));
+            let caller = Caller::Controller { account, process: client_process };
+            tokio::select! {
+                biased;
+                () = process.wait_until_killed() => {}
+                () = (self.controller)(cluster.server.client(caller)) => {
+                    return Err(RestartFailure::Returned);
+                }
+            }
+            sleep(RESTART_DELAY).await;
+        }
+    }
+
+    async fn run_steps(
+        &self,
+        cluster: &Cluster,
+        log: &WriteLog,
+    ) -> Result<Outcome, RestartFailure> {
+        let mut states = vec![self.settle(cluster, log).await?];
+        for step in &self.steps {
+            step.run(cluster).await;
+            states.push(self.settle(cluster, log).await?);
+        }
+        Ok(Outcome { states, writes: log.write_count() })
+    }
+
+    async fn settle(
+        &self,
+        cluster: &Cluster,
+        log: &WriteLog,
+    ) -> Result<ClusterState, RestartFailure> {
+        // The time in which the controller is down must not count as quiet.
+        let period = self.quiet_period.saturating_add(RESTART_DELAY);
+        let quiet = async {
+            while timeout(period, log.wait_for_more_attempts_than(log.attempt_count()))
+                .await
+                .is_ok()
+            {}
+        };
+        let limit = period.saturating_mul(MAX_QUIET_PERIODS);
+        timeout(limit, quiet).await.map_err(|_| log.never_settled())?;
+        let api = cluster.server.api.lock();
+        Ok(ClusterState::capture(&api, log.generated_names(), &self.ignored))
+    }
+}

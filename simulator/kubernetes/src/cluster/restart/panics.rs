@@ -1,0 +1,32 @@
+//! Notices every panic on a thread, including those that tokio catches in a task that is never joined.
+
+use std::{
+    cell::Cell,
+    panic::{self, AssertUnwindSafe},
+    sync::Once,
+};
+
+thread_local! {
+    /// The first panic on this thread since [`catch_all`] was called.
+    static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
+}
+
+/// Runs `body`, and fails with the message of the first panic on this thread, even if `body` caught it.
+pub(super) fn catch_all<T>(body: impl FnOnce() -> T) -> Result<T, String> {
+    // Stable tokio has no other way to learn of a panic in a detached task.
+    static WRAP_HOOK: Once = Once::new();
+    WRAP_HOOK.call_once(|| {
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            // This fails only while the thread is exiting.
+            let _ = FIRST_PANIC.try_with(|it| it.set(it.take().or_else(|| Some(info.to_string()))));
+            previous(info);
+        }));
+    });
+    FIRST_PANIC.set(None);
+    let result = panic::catch_unwind(AssertUnwindSafe(body));
+    match (FIRST_PANIC.take(), result) {
+        (Some(message), _) => Err(message),
+        (None, result) => result.map_err(|_| "panicked".to_owned()),
+    }
+}

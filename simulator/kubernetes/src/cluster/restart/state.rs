@@ -1,0 +1,227 @@
+//! Captures a cluster's objects without the values that differ between any two runs, and compares such states.
+//!
+//! Invariants: objects whose names differ only in a generated suffix are still counted, so a duplicate is a difference.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
+
+use regex::Regex;
+use serde_json::Value;
+use simulator_net::determinism::run_with_fixed_entropy;
+
+use crate::{
+    api::{
+        ApiServer,
+        resource::{EVENTS, LEASES},
+    },
+    object::Meta,
+};
+
+/// Replaces the five random characters that the API server appends to `generateName`.
+const GENERATED_SUFFIX: &str = "*****";
+
+/// Fields that the API server, the scheduler or a kubelet assigns, in any object that has or copies them.
+const ASSIGNED_FIELDS: [&str; 8] = [
+    "containerID",
+    "healthCheckNodePort",
+    "hostIP",
+    "hostIPs",
+    "nodeName",
+    "nodePort",
+    "resourceVersion",
+    "volume.kubernetes.io/selected-node",
+];
+
+/// Patterns of assigned values within any text, and their replacements.
+static ASSIGNED_TEXTS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
+    let patterns = [
+        ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
+        (r"[0-9]{4}(-[0-9]{2}){2}[T ][0-9:]{8}(\.[0-9]+)?(Z| UTC|[+-][0-9:]{5})", "<time>"),
+        (r"10\.(96|244)\.[0-9]+\.[0-9]+", "<ip>"),
+        ("kube-api-access-[a-z0-9]{5}", "kube-api-access-*****"),
+    ];
+    let compile = |(pattern, text)| (Regex::new(pattern).expect("a valid pattern"), text);
+    run_with_fixed_entropy(|| patterns.map(compile))
+});
+
+/// The values of an object as JSON, by JSON pointer.
+type Fields = BTreeMap<String, String>;
+
+/// The compared objects, by `KIND NAMESPACE/NAME`. Several objects can share a key if their names were generated.
+pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
+
+pub(super) fn is_compared(resource_id: &str) -> bool {
+    resource_id != EVENTS.id && resource_id != LEASES.id
+}
+
+/// Returns the object's name if the API server generated it.
+pub(super) fn generated_name(object: &Value) -> Option<String> {
+    let (name, prefix) = (object.name(), object.text("/metadata/generateName"));
+    let kept = name.get(..name.len().checked_sub(GENERATED_SUFFIX.len())?)?;
+    // The API server truncates a prefix that would make the name longer than a DNS label.
+    let is_generated = kept == prefix || (name.len() == 63 && prefix.starts_with(kept));
+    (is_generated && !prefix.is_empty()).then(|| name.to_owned())
+}
+
+impl ClusterState {
+    /// `generated` has the generated names of objects that may be gone. `ignored` has pairs of kind and JSON pointer.
+    pub(super) fn capture(
+        api: &ApiServer,
+        mut generated: BTreeSet<String>,
+        ignored: &[(String, String)],
+    ) -> Self {
+        let resources = api.resources();
+        let compared = resources.iter().filter(|resource| is_compared(&resource.id));
+        let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
+        let all = objects.iter().flat_map(|(_, objects)| objects);
+        generated.extend(all.filter_map(|object| generated_name(object)));
+        let mut generated: Vec<String> = generated.into_iter().collect();
+        // A generated name can be the prefix of another one, as with a Job and its pods.
+        generated.sort_by_key(|name| Reverse(name.len()));
+
+        let mut state = BTreeMap::<String, Vec<Fields>>::new();
+        for (resource, objects) in &objects {
+            for object in objects {
+                let normalizer = Normalizer { generated: &generated, object, kind: &resource.kind };
+                let place = format!("{}/{}", object.namespace(), object.name());
+                let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
+                state.entry(normalizer.text(&key)).or_default().push(normalizer.fields(ignored));
+            }
+        }
+        state.values_mut().for_each(|objects| objects.sort());
+        Self(state)
+    }
+}
+
+struct Normalizer<'a> {
+    generated: &'a [String],
+    object: &'a Value,
+    kind: &'a str,
+}
+
+impl Normalizer<'_> {
+    fn fields(&self, ignored: &[(String, String)]) -> Fields {
+        let mut object = self.object.clone();
+        if let Some(metadata) = object["metadata"].as_object_mut() {
+            metadata.remove("managedFields");
+            metadata.remove("generation");
+        }
+        let mut fields = Fields::new();
+        flatten("", &self.value(&object), &mut fields);
+        for (_, pointer) in ignored.iter().filter(|(kind, _)| kind == self.kind) {
+            let below = format!("{pointer}/");
+            fields.retain(|path, _| path != pointer && !path.starts_with(&below));
+        }
+        fields
+    }
+
+    fn value(&self, value: &Value) -> Value {
+        match value {
+            Value::String(text) => self.text(text).into(),
+            Value::Array(items) => {
+                let mut items: Vec<Value> = items.iter().map(|item| self.value(item)).collect();
+                // Endpoints are ordered by assigned addresses and names.
+                if ["Endpoints", "EndpointSlice"].contains(&self.kind) {
+                    items.sort_by_cached_key(Value::to_string);
+                }
+                items.into()
+            }
+            Value::Object(fields) => {
+                let mut normalized = serde_json::Map::new();
+                let mut fields: Vec<_> =
+                    fields.iter().map(|(key, it)| (self.text(key), self.field(key, it))).collect();
+                fields.sort_by(|a, b| {
+                    a.0.cmp(&b.0).then_with(|| a.1.to_string().cmp(&b.1.to_string()))
+                });
+                for (mut key, value) in fields {
+                    // Keys that differ only in an assigned value must not overwrite each other.
+                    while normalized.contains_key(&key) {
+                        key.push('\'');
+                    }
+                    normalized.insert(key, value);
+                }
+                normalized.into()
+            }
+            other => other.clone(),
+        }
+    }
+
+    fn field(&self, key: &str, value: &Value) -> Value {
+        match key {
+            "observedGeneration" if *value == self.object.generation() => "<current>".into(),
+            "observedGeneration" => "<outdated>".into(),
+            _ if ASSIGNED_FIELDS.contains(&key) => "<assigned>".into(),
+            _ => self.value(value),
+        }
+    }
+
+    fn text(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for name in self.generated {
+            if text.contains(name) {
+                let prefix = &name[..name.len() - GENERATED_SUFFIX.len()];
+                text = text.replace(name, &format!("{prefix}{GENERATED_SUFFIX}"));
+            }
+        }
+        for (pattern, replacement) in ASSIGNED_TEXTS.iter() {
+            text = pattern.replace_all(&text, *replacement).into_owned();
+        }
+        text
+    }
+}
+
+fn flatten(path: &str, value: &Value, fields: &mut Fields) {
+    match value {
+        Value::Object(map) if !map.is_empty() => {
+            for (key, value) in map {
+                let key = key.replace('~', "~0").replace('/', "~1");
+                flatten(&format!("{path}/{key}"), value, fields);
+            }
+        }
+        Value::Array(items) if !items.is_empty() => {
+            for (index, value) in items.iter().enumerate() {
+                flatten(&format!("{path}/{index}"), value, fields);
+            }
+        }
+        _ => drop(fields.insert(path.to_owned(), value.to_string())),
+    }
+}
+
+/// Describes the first pair of states that differ. Both lists have a state for the setup and one for each step.
+pub(super) fn diff(expected: &[ClusterState], actual: &[ClusterState]) -> Option<String> {
+    expected.iter().zip(actual).enumerate().find_map(|(step, (expected, actual))| {
+        let keys: BTreeSet<&String> = expected.0.keys().chain(actual.0.keys()).collect();
+        let lines = keys.into_iter().flat_map(|key| {
+            let [expected, actual] =
+                [expected, actual].map(|it| it.0.get(key).map_or(&[][..], |it| it));
+            diff_objects(key, expected, actual)
+        });
+        let lines: Vec<String> = lines.collect();
+        let when = if step == 0 { "the setup".to_owned() } else { format!("step {step}") };
+        (!lines.is_empty()).then(|| format!("after {when}:\n{}", lines.join("\n")))
+    })
+}
+
+fn diff_objects(key: &str, expected: &[Fields], actual: &[Fields]) -> Vec<String> {
+    match (expected.len(), actual.len()) {
+        (1, 0) => return vec![format!("- {key}")],
+        (0, 1) => return vec![format!("+ {key}")],
+        (before, after) if before != after => {
+            return vec![format!("  {key}\n-   count: {before}\n+   count: {after}")];
+        }
+        _ => {}
+    }
+    let mut lines = Vec::new();
+    for (expected, actual) in expected.iter().zip(actual).filter(|(a, b)| a != b) {
+        lines.push(format!("  {key}"));
+        let paths: BTreeSet<&String> = expected.keys().chain(actual.keys()).collect();
+        for path in paths.into_iter().filter(|path| expected.get(*path) != actual.get(*path)) {
+            lines.extend(expected.get(path).map(|value| format!("-   {path}: {value}")));
+            lines.extend(actual.get(path).map(|value| format!("+   {path}: {value}")));
+        }
+    }
+    lines
+}

@@ -1,0 +1,209 @@
+//! The tower service between a `kube::Client` and the API server. It applies the faults.
+//!
+//! Invariants: no fault affects the test's own requests. A request of a killed controller never reaches the API server.
+
+use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::{StreamExt, stream::BoxStream};
+use http::{HeaderValue, Response, header};
+use http_body_util::{BodyExt, StreamBody, combinators::UnsyncBoxBody};
+use hyper::body::Frame;
+use kube::{Client, client::Body};
+use parking_lot::Mutex;
+use simulator_net::{clock::Clock, trace::Trace};
+use tokio::{sync::watch, time::sleep};
+use tower::BoxError;
+
+use super::{
+    faults::FaultTable,
+    request::{ApiRequest, has_flag},
+    restart::Process,
+};
+use crate::api::{ApiResponse, ApiServer, Reply, Request, Watch};
+
+/// The latency of every request. Without it, a client in a busy loop would keep a paused clock from advancing.
+const REQUEST_DELAY: Duration = Duration::from_millis(1);
+
+type HttpResponse = Response<UnsyncBoxBody<Bytes, Infallible>>;
+
+/// The namespace and name of a ServiceAccount.
+pub(super) type Account = (String, String);
+
+pub(super) enum Caller {
+    Test,
+    Controller {
+        /// `None` for the administrator.
+        account: Option<Account>,
+        /// Set if a restart check runs the controller.
+        process: Option<Process>,
+    },
+}
+
+impl Caller {
+    pub(super) fn controller(account: Option<Account>) -> Self {
+        Self::Controller { account, process: None }
+    }
+
+    fn account(&self) -> Option<&Account> {
+        match self {
+            Self::Test => None,
+            Self::Controller { account, .. } => account.as_ref(),
+        }
+    }
+
+    fn process(&self) -> Option<&Process> {
+        match self {
+            Self::Test => None,
+            Self::Controller { process, .. } => process.as_ref(),
+        }
+    }
+
+    fn add_headers(&self, request: &mut Request) -> Result<(), BoxError> {
+        let agent = if matches!(self, Self::Test) { "test" } else { "controller" };
+        let headers = request.headers_mut();
+        headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(agent));
+        if let Some((namespace, name)) = self.account() {
+            let user = format!("system:serviceaccount:{namespace}:{name}");
+            headers.insert("impersonate-user", user.try_into()?);
+        }
+        Ok(())
+    }
+}
+
+/// The state that a cluster shares with its clients.
+pub(super) struct Server {
+    pub(super) api: Arc<Mutex<ApiServer>>,
+    pub(super) clock: Clock,
+    pub(super) trace: Trace,
+    pub(super) faults: FaultTable,
+    is_stopped: watch::Sender<bool>,
+}
+
+impl Server {
+    pub(super) fn new(api: Arc<Mutex<ApiServer>>, clock: Clock, trace: Trace) -> Self {
+        let (faults, is_stopped) = Default::default();
+        Self { api, clock, trace, faults, is_stopped }
+    }
+
+    pub(super) fn stop(&self) {
+        self.is_stopped.send_replace(true);
+    }
+
+    pub(super) fn client(self: &Arc<Self>, caller: Caller) -> Client {
+        let namespace = caller.account().map_or("default", |(namespace, _)| namespace).to_owned();
+        let (server, caller) = (Arc::clone(self), Arc::new(caller));
+        let service = tower::service_fn(move |request| {
+            let (server, caller) = (Arc::clone(&server), Arc::clone(&caller));
+            async move {
+                tokio::select! {
+                    biased;
+                    () = server.wait_until_stopped() => {
+                        let why = "the simulated cluster was dropped";
+                        Err(io::Error::new(io::ErrorKind::ConnectionRefused, why).into())
+                    }
+                    response = server.respond(&caller, request) => response,
+                }
+            }
+        });
+        Client::new(service, namespace)
+    }
+
+    fn wait_until_stopped(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut is_stopped = self.is_stopped.subscribe();
+        async move {
+            // A dropped sender also means that the cluster is gone.
+            let _ = is_stopped.wait_for(|it| *it).await;
+        }
+    }
+
+    async fn respond(
+        &self,
+        caller: &Caller,
+        request: http::Request<Body>,
+    ) -> Result<HttpResponse, BoxError> {
+        let (head, body) = request.into_parts();
+        let mut request = Request::from_parts(head, body.collect_bytes().await?);
+        caller.add_headers(&mut request)?;
+        sleep(REQUEST_DELAY).await;
+        if caller.process().is_some_and(Process::is_killed) {
+            return pending().await;
+        }
+        if let Caller::Controller { .. } = caller
+            && let Some(call) = ApiRequest::from_http(&request)
+        {
+            return self.respond_with_faults(caller, &call, &request).await;
+        }
+        ApiServer::wait_while_request_is_delayed(&self.api, self.clock, &request).await;
+        let response = self.api.lock().handle(self.clock.now(), &request);
+        Ok(match response {
+            ApiResponse::Reply(reply) => reply_response(reply),
+            ApiResponse::Watch(watch) => self.watch_response(self.events(watch)),
+        })
+    }
+
+    async fn respond_with_faults(
+        &self,
+        caller: &Caller,
+        call: &ApiRequest,
+        request: &Request,
+    ) -> Result<HttpResponse, BoxError> {
+        if let Some(delay) = self.faults.take_delay(call) {
+            self.trace.record("fault", format_args!("{call} is delayed by {delay:?}"));
+            sleep(delay).await;
+        }
+        if let Some(error) = self.faults.take_failure(call) {
+            self.trace.record("fault", format_args!("{call} → {}", error.code));
+            return Ok(reply_response(error.into()));
+        }
+        ApiServer::wait_while_request_is_delayed(&self.api, self.clock, request).await;
+        // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
+        let Some(response) = self.handle(caller, call, request) else { return pending().await };
+        if response.code() < 300 && self.faults.take_lost_reply(call) {
+            self.trace.record("fault", format_args!("the reply to {call} is lost"));
+            return Err(io::Error::from(io::ErrorKind::ConnectionReset).into());
+        }
+        Ok(match response {
+            ApiResponse::Reply(reply) => reply_response(reply),
+            ApiResponse::Watch(watch) => {
+                let from = (!has_flag(request, "sendInitialEvents")).then_some(watch.cursor);
+                self.watch_response(self.faults.apply_to_watch(call, from, self.events(watch)))
+            }
+        })
+    }
+
+    /// Passes a controller's request to the API server. Returns `None` if the controller was killed before or by it.
+    fn handle(&self, caller: &Caller, call: &ApiRequest, request: &Request) -> Option<ApiResponse> {
+        let is_killed = || caller.process().is_some_and(Process::is_killed);
+        // One lock covers the check, the write and the kill, so that no second write gets in between.
+        let mut api = self.api.lock();
+        if is_killed() {
+            return None;
+        }
+        let now = self.clock.now();
+        api.reconcile_due_crds(now);
+        let revision = api.revision();
+        let response = api.handle(now, request);
+        self.trace.record("controller", format_args!("{call} → {}", response.code()));
+        if let Some(process) = caller.process() {
+            process.record_request(call, response.code(), &api.changes_since(revision));
+        }
+        (!is_killed()).then_some(response)
+    }
+
+    fn events(&self, watch: Box<Watch>) -> BoxStream<'static, Bytes> {
+        watch.into_stream(Arc::clone(&self.api), self.clock).boxed()
+    }
+
+    fn watch_response(&self, events: BoxStream<'static, Bytes>) -> HttpResponse {
+        let frames = events.take_until(self.wait_until_stopped()).map(|it| Ok(Frame::data(it)));
+        let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
+        let json = HeaderValue::from_static("application/json");
+        response.headers_mut().insert(header::CONTENT_TYPE, json);
+        response
+    }
+}
+
+fn reply_response(reply: Reply) -> HttpResponse {
+    reply.into_http().map(BodyExt::boxed_unsync)
+}

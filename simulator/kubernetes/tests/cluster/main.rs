@@ -1,0 +1,11 @@
+//! Tests of `Cluster`, its faults and `RestartCheck`, through their public API.
+#![expect(clippy::unwrap_used, reason = "a failed step of a test's fixture fails the test")]
+
+mod faults;
+mod fixtures;
+mod guide;
+mod lifecycle;
+mod manifests;
+mod pods;
+mod rbac;
+mod restarts;
