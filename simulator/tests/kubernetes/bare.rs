@@ -18,7 +18,9 @@ const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 /// Those that the simulation has too. None of them wants a node.
 const CONTROLLERS: &str = "namespace-controller,serviceaccount-controller,statefulset-controller,\
     garbage-collector-controller,disruption-controller,persistentvolume-binder-controller,\
-    persistentvolumeclaim-protection-controller,endpointslice-controller,resourcequota-controller";
+    persistentvolumeclaim-protection-controller,endpointslice-controller,resourcequota-controller,\
+    deployment-controller,replicaset-controller,job-controller,ttl-after-finished-controller,\
+    clusterrole-aggregation-controller";
 
 pub(crate) struct Bare {
     processes: Mutex<Vec<Child>>,

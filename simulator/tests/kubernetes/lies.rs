@@ -247,6 +247,70 @@ const LIARS: &[Liar] = &[
         },
         ..HONEST
     },
+    Liar {
+        bug: "RBAC: every request is the administrator's",
+        case: "rbac",
+        asks: |ask| ask.headers.retain(|(name, _)| *name != "impersonate-user"),
+        ..HONEST
+    },
+    Liar {
+        bug: "RBAC: resourceNames restrict nothing",
+        case: "rbac",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/rules/0", "resourceNames"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "RBAC: any user may grant any permission",
+        case: "rbac-escalation",
+        asks: |ask| {
+            if ask.path.contains("rbac.authorization.k8s.io") {
+                ask.headers.retain(|(name, _)| *name != "impersonate-user");
+            }
+        },
+        ..HONEST
+    },
+    Liar {
+        bug: "RBAC: ClusterRoles are not aggregated",
+        case: "rbac-aggregation",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "", "aggregationRule"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "ReplicaSets: the deletion cost is ignored",
+        case: "replica-sets",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/metadata", "annotations"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "Deployments: maxSurge and maxUnavailable are ignored",
+        case: "deployments-scaling",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "strategy"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "Deployments: Recreate is a rolling update",
+        case: "deployments-recreate",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "strategy"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "Deployments: a pause is ignored",
+        case: "deployments-rolling",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "paused"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "Jobs: pods run one at a time",
+        case: "jobs",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "parallelism"))),
+        ..HONEST
+    },
+    Liar {
+        bug: "Jobs: backoffLimit is ignored",
+        case: "jobs-failures",
+        asks: |ask| edit(&mut ask.body, |body| drop(remove_at(body, "/spec", "backoffLimit"))),
+        ..HONEST
+    },
 ];
 
 fn edit(body: &mut Vec<u8>, change: impl FnOnce(&mut Value)) {
@@ -271,6 +335,10 @@ fn remove(from: &mut Value, name: &str) -> Option<Value> {
     from.as_object_mut()?.remove(name)
 }
 
+fn remove_at(body: &mut Value, pointer: &str, name: &str) -> Option<Value> {
+    remove(body.pointer_mut(pointer)?, name)
+}
+
 struct Lying<'a> {
     liar: &'a Liar,
     server: Simulated,
@@ -283,6 +351,10 @@ impl Arm for Lying<'_> {
         let mut told = self.server.ask(&changed);
         (self.liar.tells)(ask, &mut told);
         told
+    }
+
+    fn wait(&mut self, seconds: u16) {
+        self.server.wait(seconds);
     }
 
     fn settle(&mut self, namespace: &str) {

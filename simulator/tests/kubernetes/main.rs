@@ -28,6 +28,7 @@ mod simulated;
 #[path = "../two_arms/mod.rs"]
 mod two_arms;
 mod types;
+mod view;
 
 use two_arms::recording::{Case, cases, held, hold_real, recorded, recorded_versions, settle};
 

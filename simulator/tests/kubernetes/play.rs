@@ -9,12 +9,17 @@
 //! N characters.
 //! `SETTLE` lets controllers finish. `UNTIL WHAT line` asks again until WHAT, a code or a part of the
 //! body, is answered.
+//!
+//! `WAIT N` lets N seconds pass. `AS NAME line` impersonates a ServiceAccount of the script's namespace, or the user
+//! NAME if it has a colon. `ONLY FIELDS line` compares only those fields of the response (see `view`).
+//! `EACH N path line` lists `path`, and plays the line for its first N objects with `<name>` filled in.
+//! `<namespace>` is the script's namespace.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::plain::Plain;
+use crate::{plain::Plain, view::select_fields};
 
 /// A request without its transport.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +47,9 @@ pub(crate) trait Arm {
 
     /// Lets a moment pass before something is asked again.
     fn pause(&mut self) {}
+
+    /// Lets time pass, during which controllers run.
+    fn wait(&mut self, seconds: u16);
 }
 
 /// How often something is asked that is to be answered differently.
@@ -50,6 +58,7 @@ const MOST_ATTEMPTS: usize = 1000;
 /// Plays a script in a namespace that nobody has used before, and gives the answer to each line.
 pub(crate) fn play(arm: &mut dyn Arm, namespace: &str, script: &[String]) -> Vec<String> {
     let mut play = Play { arm, namespace, seen: BTreeMap::new(), plain: Plain::new(namespace) };
+    play.seen.insert("namespace".to_owned(), namespace.to_owned());
     play.prepare();
     script.iter().map(|line| play.line(line)).collect()
 }
@@ -92,18 +101,45 @@ impl Play<'_> {
             self.arm.settle(self.namespace);
             return String::new();
         }
-        let (until, line) = match line.strip_prefix("UNTIL ").and_then(|rest| rest.split_once(' '))
-        {
-            Some((until, line)) => (Some(until), line),
-            None => (None, line),
-        };
-        let ask = read(&self.fill(line), self.namespace);
-        let told = match until {
+        if let Some(seconds) = line.strip_prefix("WAIT ") {
+            self.arm.wait(seconds.parse().expect("a number of seconds"));
+            return String::new();
+        }
+        if let (Some(count), rest) = split_prefix("EACH ", line) {
+            return self.play_for_each(count.parse().expect("a number of objects"), rest);
+        }
+        let (until, line) = split_prefix("UNTIL ", line);
+        let (user, line) = split_prefix("AS ", line);
+        let (fields, line) = split_prefix("ONLY ", line);
+        let mut ask = read(&self.fill(line), self.namespace);
+        if let Some(user) = user {
+            let account = format!("system:serviceaccount:{}:{user}", self.namespace);
+            let user = if user.contains(':') { user.to_owned() } else { account };
+            ask.headers.push(("impersonate-user", user));
+        }
+        let mut told = match until {
             Some(until) => self.ask_until(until, &ask),
             None => self.arm.ask(&ask),
         };
         self.remember(&told.body);
+        if let Some(fields) = fields {
+            told.body = select_fields(&told.body, fields);
+        }
         self.plain.answer(&told)
+    }
+
+    /// Plays the rest of an `EACH` line, and returns the status code of each request.
+    fn play_for_each(&mut self, count: usize, rest: &str) -> String {
+        let (path, line) = rest.split_once(' ').expect("a path and a request");
+        let listed = self.arm.ask(&read(&format!("GET {path}"), self.namespace));
+        let list: Value = serde_json::from_str(&listed.body).expect("a list");
+        let mut codes = Vec::new();
+        for object in list["items"].as_array().into_iter().flatten().take(count) {
+            let name = object["metadata"]["name"].as_str().expect("a name");
+            let ask = read(&self.fill(&line.replace("<name>", name)), self.namespace);
+            codes.push(self.arm.ask(&ask).code);
+        }
+        format!("{codes:?}")
     }
 
     /// Asks until the answer has this code, or this in its body. What never comes is told as it is.
@@ -155,10 +191,20 @@ impl Play<'_> {
     }
 }
 
+/// If `line` starts with `keyword`, returns the keyword's argument and the rest of the line.
+fn split_prefix<'a>(keyword: &str, line: &'a str) -> (Option<&'a str>, &'a str) {
+    match line.strip_prefix(keyword).and_then(|rest| rest.split_once(' ')) {
+        Some((argument, rest)) => (Some(argument), rest),
+        None => (None, line),
+    }
+}
+
 /// The folder of paths that a resource's objects are in.
 fn root(resource: &str) -> &'static str {
     match resource {
-        "statefulsets" | "controllerrevisions" => "/apis/apps/v1",
+        "statefulsets" | "controllerrevisions" | "deployments" | "replicasets" => "/apis/apps/v1",
+        "jobs" => "/apis/batch/v1",
+        "roles" | "rolebindings" => "/apis/rbac.authorization.k8s.io/v1",
         "poddisruptionbudgets" => "/apis/policy/v1",
         "leases" => "/apis/coordination.k8s.io/v1",
         "endpointslices" => "/apis/discovery.k8s.io/v1",

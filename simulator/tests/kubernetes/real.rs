@@ -37,6 +37,14 @@ const CONTROLLED: [&str; 4] = [
     "/api/v1/namespaces/NAMESPACE/persistentvolumeclaims",
     "/apis/apps/v1/namespaces/NAMESPACE/statefulsets",
 ];
+/// The workloads that only scripts about them create. The Job controller handles changes of pods once a second, so
+/// these scripts need the longer `WORKLOAD_REST`.
+const WORKLOADS: [&str; 3] = [
+    "/apis/apps/v1/namespaces/NAMESPACE/deployments",
+    "/apis/apps/v1/namespaces/NAMESPACE/replicasets",
+    "/apis/batch/v1/namespaces/NAMESPACE/jobs",
+];
+const WORKLOAD_REST: Duration = Duration::from_secs(2);
 const VERSIONS_ONLY: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 /// A real API server, and a connection to it.
@@ -219,6 +227,10 @@ impl Arm for Asking<'_> {
         sleep(Duration::from_millis(10));
     }
 
+    fn wait(&mut self, seconds: u16) {
+        sleep(Duration::from_secs(seconds.into()));
+    }
+
     fn settle(&mut self, namespace: &str) {
         // The version of a list itself changes with what others do elsewhere.
         let objects = |path: &&str| {
@@ -231,9 +243,12 @@ impl Arm for Asking<'_> {
             let list: Option<Value> = told.and_then(|told| serde_json::from_str(&told.body).ok());
             list.map(|mut list| list["items"].take())
         };
+        let has_workloads = WORKLOADS.iter().filter_map(objects).any(|items| items[0].is_object());
+        let rest = if has_workloads { WORKLOAD_REST } else { REST };
         let (mut last, mut since) = (Vec::new(), Instant::now());
-        while since.elapsed() < REST {
-            let now: Vec<Option<Value>> = CONTROLLED.iter().map(objects).collect();
+        while since.elapsed() < rest {
+            let now: Vec<Option<Value>> =
+                CONTROLLED.iter().chain(&WORKLOADS).map(objects).collect();
             if now != last {
                 (last, since) = (now, Instant::now());
             }

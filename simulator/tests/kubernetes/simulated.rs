@@ -100,6 +100,19 @@ impl Arm for Simulated {
         }
     }
 
+    fn wait(&mut self, seconds: u16) {
+        let end = self.now + SignedDuration::from_secs(seconds.into());
+        if let Some(plane) = &mut self.plane {
+            let is_due = |next: &Timestamp| *next <= end;
+            while let Some(next) =
+                plane.step(&mut self.api, &mut NoContainers, self.now).filter(is_due)
+            {
+                self.now = self.now.max(next);
+            }
+        }
+        self.now = end;
+    }
+
     fn settle(&mut self, _: &str) {
         let Some(plane) = &mut self.plane else { return };
         while let Some(next) = plane.step(&mut self.api, &mut NoContainers, self.now) {
