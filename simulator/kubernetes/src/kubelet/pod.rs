@@ -12,7 +12,7 @@ use super::{
     container_status::{ContainerView, TerminationCause},
     environment::PodAddresses,
     pod_context::PodContext,
-    probe::UnsupportedSpec,
+    probe::{ProbeKind, UnsupportedSpec},
     status::{self, PodView},
     volumes,
 };
@@ -68,10 +68,15 @@ impl PodWorker {
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
         let stage_at = context.sample_time_after(context.timings.mount);
+        let containers = if context.runtime.runs_programs() {
+            new_container_workers(&pod, now)
+        } else {
+            new_container_workers(&with_generic_probes_and_no_hooks(&pod), now)
+        };
         let mut worker = Self {
             stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
-            containers: new_container_workers(&pod, now),
+            containers,
             inits: pod.items("/spec/initContainers").len(),
             volumes: BTreeMap::new(),
             removed: false,
@@ -373,6 +378,24 @@ fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
             .unwrap_or_else(|why| ContainerWorker::new_blocked(spec, &why)),
     });
     workers.collect()
+}
+
+/// Returns a pod as a runtime that runs no programs treats it: lifecycle hooks do nothing, and an exec, gRPC or HTTPS
+/// probe is answered like any other.
+fn with_generic_probes_and_no_hooks(pod: &Value) -> Value {
+    let mut pod = pod.clone();
+    for container in pod["spec"]["containers"].as_array_mut().into_iter().flatten() {
+        container["lifecycle"] = Value::Null;
+        for kind in [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness] {
+            let Some(probe) = container.get_mut(kind.spec_field()) else { continue };
+            if probe["httpGet"].is_object() {
+                probe["httpGet"]["scheme"] = "HTTP".into();
+            } else if probe["tcpSocket"].is_null() {
+                probe["tcpSocket"]["port"] = 0.into();
+            }
+        }
+    }
+    pod
 }
 
 fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {

@@ -125,3 +125,20 @@ fn an_indexed_job_is_reported_as_not_modelled() {
     assert!(world.has_event("work", "NotModelled", "not modelled: a Job with completionMode"));
     assert!(all_pods(&world).is_empty());
 }
+
+#[test]
+fn any_probe_or_hook_is_accepted_only_if_the_runtime_runs_no_programs() {
+    for without_programs in [true, false] {
+        let mut world = World::new();
+        world.runtime.without_programs = without_programs;
+        let mut pod = pod("web");
+        let container = &mut pod["spec"]["containers"][0];
+        container["startupProbe"] = json!({"grpc": {"port": 1}});
+        container["livenessProbe"] = json!({"httpGet": {"port": 1, "scheme": "HTTPS"}});
+        container["readinessProbe"] = json!({"exec": {"command": ["true"]}});
+        container["lifecycle"] = json!({"preStop": {"exec": {"command": ["true"]}}});
+        world.create(&PODS, pod);
+        world.run_seconds(30);
+        assert_eq!(world.ready("web"), without_programs);
+    }
+}

@@ -40,6 +40,8 @@ pub(super) struct Scripted {
     pub(super) deaf: BTreeSet<String>,
     /// Whether containers end right after their start.
     pub(super) exit_on_start: bool,
+    /// Whether the runtime says that it runs no programs.
+    pub(super) without_programs: bool,
     exits: BTreeMap<(Timestamp, ContainerId), i32>,
     seen: Vec<Observation>,
 }
@@ -142,6 +144,10 @@ impl ContainerRuntime for Scripted {
 
     fn logs(&self, container: ContainerId) -> Vec<String> {
         vec![format!("log of {}", container.0)]
+    }
+
+    fn runs_programs(&self) -> bool {
+        !self.without_programs
     }
 
     fn delete_volume(&mut self, volume: &str) {
