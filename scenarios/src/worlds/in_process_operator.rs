@@ -7,20 +7,23 @@ use std::sync::{
 
 use chaos::world::{OPERATOR_RESTART_DELAY, OperatorUnderTest};
 use simulator::{
-    net::{HostId, KillMode, Net},
+    net::{HostId, KillMode},
     world::{CallCounter, Interceptor, Operator, OperatorExit, World, operator_options},
 };
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
-    planted_bug::spawn_planted_bug_tasks, replicas, simulated::OperatorStartResult,
+    planted_bug::spawn_planted_bug_tasks,
+    replicas,
+    shipped_roles::{describe_denial, enforce_shipped_roles},
+    simulated::OperatorStartResult,
     world_setup_error,
 };
 use crate::report::run::RunRequest;
 
 struct InProcessOperator {
     operator: Operator,
-    net: Arc<dyn Net>,
+    world: World,
     held_down: Arc<AtomicBool>,
     /// Background tasks that restart the operator and run a planted bug. They are aborted on drop.
     _tasks: JoinSet<()>,
@@ -32,6 +35,10 @@ pub(super) fn start(
     interceptor: Arc<dyn Interceptor>,
 ) -> OperatorStartResult {
     world.install_crds().map_err(|why| world_setup_error("install the CRD", why))?;
+    // A planted bug may make requests that the correct operator needs no permission for.
+    if request.planted.is_none() {
+        enforce_shipped_roles(world)?;
+    }
     if request.scenario.surroundings.environment.two_operators {
         return replicas::start_replicated_operator(world, request, interceptor);
     }
@@ -40,8 +47,7 @@ pub(super) fn start(
     let mut tasks = spawn_planted_bug_tasks(world, request, &operator);
     let held_down = Arc::default();
     tasks.spawn(restart_after_each_kill(operator.clone(), Arc::clone(&held_down)));
-    let net = Arc::clone(world.net());
-    Ok(Arc::new(InProcessOperator { operator, net, held_down, _tasks: tasks }))
+    Ok(Arc::new(InProcessOperator { operator, world: world.clone(), held_down, _tasks: tasks }))
 }
 
 async fn restart_after_each_kill(operator: Operator, held_down: Arc<AtomicBool>) {
@@ -69,7 +75,8 @@ impl OperatorUnderTest for InProcessOperator {
 
     fn crashed(&self) -> Option<String> {
         let has_stopped = self.operator.exit_status() == Some(OperatorExit::Stopped);
-        has_stopped.then(|| "the operator exited unexpectedly".to_owned())
+        let exit = has_stopped.then(|| "the operator exited unexpectedly".to_owned());
+        exit.or_else(|| describe_denial(&self.world))
     }
 
     fn is_dead(&self) -> bool {
@@ -86,6 +93,7 @@ impl OperatorUnderTest for InProcessOperator {
     }
 
     fn pause(&self, paused: bool) {
-        if paused { self.net.pause(self.host()) } else { self.net.resume(self.host()) }
+        let net = self.world.net();
+        if paused { net.pause(self.host()) } else { net.resume(self.host()) }
     }
 }

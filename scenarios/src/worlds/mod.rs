@@ -12,6 +12,7 @@ pub mod process;
 mod replicas;
 #[cfg(target_os = "linux")]
 mod serve;
+mod shipped_roles;
 pub mod sim;
 mod simulated;
 mod simulated_pods;

@@ -16,12 +16,13 @@ use simulator::{
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
-    planted_bug::spawn_planted_bug_tasks, simulated::OperatorStartResult, world_setup_error,
+    planted_bug::spawn_planted_bug_tasks, shipped_roles::describe_denial,
+    simulated::OperatorStartResult, world_setup_error,
 };
 use crate::report::run::RunRequest;
 
 /// The namespace of the leader election Lease. In the scenario's namespace, the Lease would be reported as a leak.
-const LEASE_NAMESPACE: &str = "kube-system";
+pub(super) const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 
 struct ReplicatedOperator {
@@ -123,7 +124,8 @@ impl OperatorUnderTest for ReplicatedOperator {
         let has_stopped =
             |operator: &Operator| operator.exit_status() == Some(OperatorExit::Stopped);
         let has_stopped = self.deployment.operators.iter().any(has_stopped);
-        has_stopped.then(|| "an operator replica exited unexpectedly".to_owned())
+        let exit = has_stopped.then(|| "an operator replica exited unexpectedly".to_owned());
+        exit.or_else(|| describe_denial(&self.deployment.world))
     }
 
     fn is_dead(&self) -> bool {

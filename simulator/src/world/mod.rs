@@ -15,6 +15,7 @@ mod interceptor;
 mod kubernetes;
 mod log_archiver;
 mod operator;
+mod operator_roles;
 mod rbac_access;
 mod resolver;
 mod simulated;
@@ -42,6 +43,7 @@ pub use self::{
     connector::Connector,
     gateway::Gateway,
     operator::{Operator, OperatorExit, operator_options},
+    operator_roles::MissingServiceAccount,
     simulated::SimWorld,
     tap::ClientInstrumentation,
 };

@@ -22,6 +22,8 @@ use crate::{
     net::{HostId, KillMode},
 };
 
+pub(super) const OPERATOR_USER_AGENT: &str = "operator";
+
 /// The way in which the operator's process ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorExit {
@@ -198,7 +200,7 @@ fn build_backend(
     metrics: &Metrics,
 ) -> Backend {
     let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
-    let params = world.client_params(host, &server, "operator", &counter);
+    let params = world.client_params(host, &server, OPERATOR_USER_AGENT, &counter);
     Backend {
         kube: operator_client(params, hook.clone(), metrics),
         etcd: Arc::new(WorldDialer { world: world.clone(), host, counter, hook }),

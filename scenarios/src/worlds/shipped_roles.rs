@@ -1,0 +1,25 @@
+//! Runs this build's operator under the roles in `kind-config/operator`, and reports a request that they deny.
+
+use std::sync::LazyLock;
+
+use chaos::world::WorldSetupError;
+use serde_json::Value;
+use simulator::{determinism::run_with_fixed_entropy, world::World};
+
+use super::{replicas::LEASE_NAMESPACE, world_setup_error};
+
+pub(super) fn enforce_shipped_roles(world: &World) -> Result<(), WorldSetupError> {
+    static MANIFEST: LazyLock<Result<Vec<Value>, String>> = LazyLock::new(|| {
+        let text = include_str!("../../../kind-config/operator/operator.yaml");
+        run_with_fixed_entropy(|| serde_saphyr::from_multiple(text).map_err(|why| why.to_string()))
+    });
+    let manifest = MANIFEST.as_ref().map_err(|why| world_setup_error("read the roles", why))?;
+    let enforced = world.enforce_operator_roles(manifest, LEASE_NAMESPACE);
+    enforced.map_err(|why| world_setup_error("install the roles", why))
+}
+
+/// Describes a request that RBAC has denied. The run must fail even if the operator tolerates the error.
+pub(super) fn describe_denial(world: &World) -> Option<String> {
+    let denial = world.with_api_server_state(|api| api.rbac_denials().first().cloned())?;
+    Some(format!("the roles in kind-config/operator lack a permission: {denial}"))
+}
