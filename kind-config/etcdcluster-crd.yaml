@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "31"
+    etcd.etcd.io/crd-revision: "32"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -304,6 +304,17 @@ spec:
                         items:
                           description: A string.
                           x-kubernetes-preserve-unknown-fields: true
+                        x-kubernetes-preserve-unknown-fields: true
+                      secretRef:
+                        description: |-
+                          Secret in the same namespace, if the running cluster has TLS or authentication. For the operator's access, it has
+                          `ca.crt`, `tls.crt` and `tls.key` of a client, or `username` and `password`, or both. If peers use TLS, it also
+                          has `peer-ca.crt` and, unless the old members trust this cluster's peer CA, `peer-ca.key`. Requires `spec.tls`. An object.
+                        nullable: true
+                        properties:
+                          name:
+                            description: Name of the Secret. A string.
+                            x-kubernetes-preserve-unknown-fields: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1637,6 +1648,12 @@ spec:
                       to false, but to true for existing clusters that already accept these certificates. true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
+                  trustJoinedCAForClients:
+                    description: |-
+                      Whether members accept client certificates signed by the CA of the cluster that they joined
+                      (`spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so. true or false.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
               version:
                 default: "3.6.17"
@@ -1790,6 +1807,29 @@ spec:
                   True while this cluster's members are part of an etcd cluster that they joined (`spec.bootstrap.join`). Until
                   the user approves their removal, the original members also hold the data and could continue alone.
                 type: boolean
+              join:
+                description: Facts about the etcd cluster that this cluster has joined.
+                properties:
+                  authentication:
+                    description: |-
+                      Whether the joined cluster had etcd authentication enabled. The operator never disables it, and keeps the client
+                      certificates with which it logs in.
+                    type: boolean
+                  removalApprovedAt:
+                    description: |-
+                      When the operator saw the approval to remove external members. The removal waits for a backup from after this
+                      time. Set only if `spec.backup` is.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  users:
+                    description: |-
+                      etcd users that belonged to EtcdUsers of the joined cluster. The operator leaves each unchanged until this
+                      cluster has an EtcdUser with its name.
+                    items:
+                      type: string
+                    type: array
+                type: object
               keptVolumes:
                 description: |-
                   PersistentVolumes retained by quorum recoveries, because they may hold writes that the surviving member lacked.

@@ -106,6 +106,7 @@ fn desired_state(size: u32) -> Desired {
         peers: Default::default(),
         accepted: None,
         has_others: false,
+        trusts_joined_peers: false,
         network_policy: None,
         pod_template: Default::default(),
         template_hash: "0123456789abcdef".into(),

@@ -289,6 +289,7 @@ fn default_desired_state(version: EtcdVersion) -> Desired {
         peers: Default::default(),
         accepted: None,
         has_others: false,
+        trusts_joined_peers: false,
         network_policy: Default::default(),
         client_service: Default::default(),
         claims: Default::default(),

@@ -127,6 +127,7 @@ fn desired_certificates<'a>(
         signers,
         own: None,
         names,
+        joined: None,
         peer_names: names,
         members_know: true,
         members_show: true,

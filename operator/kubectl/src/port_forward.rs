@@ -139,4 +139,21 @@ impl Dial for PortForwarder {
             http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
+
+    fn page_over_tls(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+        tls: &TlsClient,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
+        let (host, path, tls) = (host.to_owned(), path.to_owned(), tls.clone());
+        Box::pin(async move {
+            let stream = async { tls.handshake(self.connect_to_address(&host, port).await?).await };
+            let stream = timeout(CONNECT_TIMEOUT, stream).await;
+            let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            let stream = stream.map_err(HttpGetError::Connect)?;
+            http_get::http_get(TokioIo::new(stream), &host, &path).await
+        })
+    }
 }

@@ -3,7 +3,7 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{SecretReference, Store, restore_target::RestoreTarget, schema};
+use super::{EtcdCluster, SecretReference, Store, restore_target::RestoreTarget, schema};
 
 /// Source of a new cluster's initial data.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -26,6 +26,18 @@ pub struct Join {
     /// discovered from it.
     #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 512)))]
     pub endpoints: Vec<String>,
+    /// Secret in the same namespace, if the running cluster has TLS or authentication. For the operator's access, it has
+    /// `ca.crt`, `tls.crt` and `tls.key` of a client, or `username` and `password`, or both. If peers use TLS, it also
+    /// has `peer-ca.crt` and, unless the old members trust this cluster's peer CA, `peer-ca.key`. Requires `spec.tls`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<SecretReference>,
+}
+
+impl EtcdCluster {
+    /// Returns the name in `spec.bootstrap.join.secretRef`.
+    pub(crate) fn join_secret_name(&self) -> Option<&str> {
+        Some(&self.spec.bootstrap.as_ref()?.join.as_ref()?.secret_ref.as_ref()?.name)
+    }
 }
 
 /// The source to restore from: an EtcdBackup in the same namespace, a cluster's backup in a store, or a snapshot file

@@ -15,6 +15,7 @@ mod encryption;
 mod field_selector;
 mod flags;
 mod input;
+mod join_status;
 pub(crate) mod legacy_messages;
 mod maintenance;
 pub(crate) mod mounts;
@@ -70,6 +71,7 @@ pub(crate) use encryption::{
 };
 pub use encryption::{Encryption, InvalidRecipients};
 pub(crate) use flags::{extra_wal_bytes, render_flags};
+pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
 pub use network_policy::NetworkPolicyOptions;
@@ -94,7 +96,7 @@ pub(crate) use workload_identity::google_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 31;
+pub(crate) const CRD_REVISION: u32 = 32;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]

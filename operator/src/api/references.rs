@@ -78,6 +78,7 @@ impl EtcdClusterSpec {
         let source = restore.and_then(|it| it.backup_ref.as_ref()).map(|it| &it.name);
         let backup_keys = backup.and_then(|it| it.identity_secret_ref.as_ref());
         let restore_keys = restore.and_then(|it| it.identity_secret_ref.as_ref());
+        let join = self.bootstrap.as_ref().and_then(|it| it.join.as_ref()?.secret_ref.as_ref());
         let single = [
             reference("spec.storage.storageClassName", self.storage.storage_class_name.as_ref()),
             secret_reference("spec.tls.secretRef", tls.and_then(|it| it.secret_ref.as_ref())),
@@ -85,6 +86,7 @@ impl EtcdClusterSpec {
             secret_reference("spec.backup.identitySecretRef", backup_keys),
             reference("spec.bootstrap.restore.backupRef.name", source),
             secret_reference("spec.bootstrap.restore.identitySecretRef", restore_keys),
+            secret_reference("spec.bootstrap.join.secretRef", join),
         ];
         let stores = self.stores().flat_map(|(path, store)| store.references(path));
         let all = single.into_iter().flatten().chain(stores);

@@ -72,6 +72,9 @@ pub struct EtcdClusterStatus {
     /// the user approves their removal, the original members also hold the data and could continue alone.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub guest: bool,
+    /// Facts about the etcd cluster that this cluster has joined.
+    #[serde(default, skip_serializing_if = "super::JoinStatus::is_empty")]
+    pub join: super::JoinStatus,
     /// Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses the index to
     /// tell one outage from the next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,6 +170,7 @@ impl EtcdClusterStatus {
             backup: None,
             tls: None,
             guest: false,
+            join: super::JoinStatus::default(),
             members: members.collect(),
             ..self
         }

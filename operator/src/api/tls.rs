@@ -38,6 +38,11 @@ pub struct TlsOptions {
     /// to false, but to true for existing clusters that already accept these certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_issuer_for_clients: Option<bool>,
+
+    /// Whether members accept client certificates signed by the CA of the cluster that they joined
+    /// (`spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so.
+    #[serde(rename = "trustJoinedCAForClients", default, skip_serializing_if = "Option::is_none")]
+    pub trust_joined_ca_for_clients: Option<bool>,
 }
 
 impl Default for TlsOptions {
@@ -49,6 +54,7 @@ impl Default for TlsOptions {
             secret_ref: None,
             issuer_ref: None,
             trust_issuer_for_clients: None,
+            trust_joined_ca_for_clients: None,
         }
     }
 }

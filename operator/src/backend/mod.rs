@@ -147,6 +147,24 @@ impl Dial for TcpDial {
             http_get::http_get(TokioIo::new(stream), &host, &path).await
         })
     }
+
+    fn page_over_tls(
+        &self,
+        host: &str,
+        port: u16,
+        path: &str,
+        tls: &TlsClient,
+    ) -> BoxFuture<'_, Result<String, HttpGetError>> {
+        let (host, path, tls) = (host.to_owned(), path.to_owned(), tls.clone());
+        Box::pin(async move {
+            let dialled =
+                async { tls.handshake(TcpStream::connect((host.as_str(), port)).await?).await };
+            let dialled = timeout(CONNECT_TIMEOUT, dialled).await;
+            let dialled = dialled.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+            let stream = dialled.map_err(HttpGetError::Connect)?;
+            http_get::http_get(TokioIo::new(stream), &host, &path).await
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -57,6 +57,8 @@ pub struct Desired {
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
+    /// Whether members trust the peer CA of a cluster that they joined.
+    pub trusts_joined_peers: bool,
     /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
     pub network_policy: Option<NetworkPolicyOptions>,
     pub client_service: ClientService,

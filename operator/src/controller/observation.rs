@@ -68,6 +68,13 @@ impl ReconcileRound<'_> {
     /// previous round read the pods from the API server, also replaces the cached pods with those and returns `true`.
     fn add_state_from_earlier_rounds(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
+        if !observed.status.join.users.is_empty() {
+            // An EtcdUser takes over the joined cluster's user of its name, so deleting it later revokes the access.
+            let own = self.context.indexes.etcd_users(&self.desired.identity).unwrap_or_default();
+            let is_own =
+                |name: &String| own.iter().any(|it| it.metadata.name.as_ref() == Some(name));
+            observed.status.join.users.retain(|name| !is_own(name));
+        }
         observed.certificates = self.certificates.state.clone();
         observed.corruption = self.context.memory.cached_corruption_verdict(self.cluster);
         let Some(pods) = self.progress.pods.take() else { return false };

@@ -96,9 +96,8 @@ async fn prepare_and_run_round(
         progress.certificates = Some(Arc::new(found));
         return Ok(NextRoundTiming::Now);
     };
-    let client = certificates.client.clone();
     let identity = &desired.identity;
-    let pool = context.connections.with_tls(client, desired.allows_plaintext());
+    let pool = context.connections.for_cluster(cluster, &desired, &certificates);
     let reconcile = ReconcileRound {
         cluster,
         context,

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::ReconcileContext;
 use crate::{
-    api::{EtcdCluster, EtcdClusterStatus},
+    api::{EtcdCluster, EtcdClusterStatus, JoinStatus},
     execute::write_status,
 };
 
@@ -39,6 +39,10 @@ impl CrdCompatibility {
 
     /// Returns `status` without its newest fields, to retry after an outdated CRD rejected it. Records the rejection.
     fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+        if !status.join.is_empty() {
+            // `join` is rarely set. Recording this rejection would strip supported fields from every cluster.
+            return EtcdClusterStatus { join: JoinStatus::default(), ..status.clone() };
+        }
         let without_restore = status.clone().without_restore_fields();
         let (refused, reduced) = if without_restore != *status {
             (&self.restore_fields, without_restore)

@@ -1,16 +1,36 @@
 //! Client calls for etcd's Auth service: users, roles and permissions.
 //!
-//! Invariants: users are identified by the name in their client certificate and have no password.
+//! Invariants: the users that the operator creates are identified by the name in their client certificate and have no password.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    time::Duration,
 };
 
 use etcd_client::{PermissionType, RoleRevokePermissionOptions, UserAddOptions};
 
-use super::{EtcdCallError, MemberClient, call_with_quorum_timeout};
+use super::{EtcdCallError, MemberClient, call_with_quorum_timeout, call_with_timeout};
 use crate::api::Access;
+
+/// Name prefix of the roles that the operator creates. Such a role is deleted when its EtcdUser is gone.
+pub(crate) const MANAGED_ROLE_PREFIX: &str = "etcd-operator/";
+/// Common name of the client certificate that all applications share.
+pub(crate) const SHARED_CLIENT_USER_NAME: &str = "client";
+
+/// A login needs quorum. The timeout leaves time for a status request, which does not.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The result of a login with a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LoginOutcome {
+    /// The login succeeded, or authentication is disabled.
+    Admitted,
+    /// The user name or the password is wrong.
+    Rejected,
+    /// The member did not decide, for example because it has no quorum.
+    Unknown,
+}
 
 /// An etcd key range `[first, end)`. If `end` is empty, the range is the single key `first`. If `end` is one zero byte,
 /// the range has no upper bound.
@@ -113,6 +133,17 @@ impl MemberClient {
         let mut client = self.client.auth_client();
         let login = client.authenticate(PROBE_USER_NAME.to_owned(), PROBE_USER_NAME.to_owned());
         call_with_quorum_timeout(login).await.map(|_| true).or_else(infer_auth_enabled)
+    }
+
+    /// Logs in with a password. Later calls of this client and of its clones carry the token.
+    pub(crate) async fn log_in(&self, username: &str, password: &str) -> LoginOutcome {
+        let mut client = self.client.clone();
+        let login = client.update_user(Some((username.to_owned(), password.to_owned())));
+        match call_with_timeout(LOGIN_TIMEOUT, login).await.map_err(infer_auth_enabled) {
+            Ok(()) | Err(Ok(false)) => LoginOutcome::Admitted,
+            Err(Ok(true)) => LoginOutcome::Rejected,
+            Err(Err(_)) => LoginOutcome::Unknown,
+        }
     }
 
     pub async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {

@@ -222,6 +222,10 @@ impl Executor<'_> {
         let is_eligible = |member: u64| match action {
             Action::RemoveMember { id, .. } | Action::RemoveOther { id, .. } => member != *id,
             Action::Defragment { id, .. } => member == *id,
+            // A follower of etcd 3.5 forwards a promotion without the caller's identity, and the call times out.
+            Action::Promote { .. } if observed.status.join.authentication => {
+                Some(member) == observed.leader()
+            }
             _ => true,
         };
         let mut last = "no voter is responding".to_owned();

@@ -141,8 +141,9 @@ impl ClusterObserver<'_> {
         }
         // Skip the corruption check, which would make every member hash all its keys on each `explain`.
         objects.observed.corruption = CorruptionVerdict::Unclear;
-        let client = certificates.and_then(|it| it.client.clone());
-        let connections = ConnectionPool::default().with_tls(client, desired.allows_plaintext());
+        let certificates = certificates.cloned().unwrap_or_default();
+        let connections =
+            ConnectionPool::default().for_cluster(&self.valid.cluster, &desired, &certificates);
         // Only the running operator knows its policy.
         let (policy, observed) = (TenantPolicy::default(), objects.observed);
         let observed =

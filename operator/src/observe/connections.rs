@@ -6,18 +6,23 @@ use std::{
     collections::BTreeMap,
     net::IpAddr,
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
 
 use tokio::time::{Instant, timeout};
 
 use super::PodView;
 use crate::{
+    api::EtcdCluster,
     backend::{CONNECT_TIMEOUT, Dial},
-    cluster::identity::CLIENT_PORT,
+    cluster::{desired::Desired, identity::CLIENT_PORT},
     error::error_chain_to_string,
-    etcd::{EtcdCallError, MemberClient},
-    tls::TlsClient,
+    etcd::{EtcdCallError, LoginOutcome, MemberClient},
+    tls::{Certificates, ExternalAccess, TlsClient},
 };
+
+/// How long a password login is reused. A token expires, and a change to etcd's users can invalidate it earlier.
+const LOGIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Maximum number of pooled connections. Each connection uses 60 KiB of memory, mostly for HTTP/2 buffers. A connection
 /// that is dropped from a full pool needs a new handshake on its next use.
@@ -43,6 +48,7 @@ pub struct ConnectionPool {
     may_be_plain: bool,
     /// The DNS suffix (`NAMESPACE.svc.DOMAIN`) for resolving short host names as the cluster's pods would.
     search_domain: Option<String>,
+    external: ExternalAccess,
 }
 
 struct PooledConnection {
@@ -51,6 +57,8 @@ struct PooledConnection {
     client: MemberClient,
     over_tls: bool,
     used: Instant,
+    /// When the next password login is due. `None` if the password must not be sent on this connection.
+    login_due: Option<Instant>,
 }
 
 impl ConnectionPool {
@@ -59,6 +67,33 @@ impl ConnectionPool {
     #[must_use]
     pub fn with_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
         Self { tls, may_be_plain, ..self.clone() }
+    }
+
+    /// Returns a handle to the same pool with the credentials of `cluster`.
+    pub(crate) fn for_cluster(
+        &self,
+        cluster: &EtcdCluster,
+        desired: &Desired,
+        certificates: &Certificates,
+    ) -> Self {
+        // With authentication enabled, etcd would deny every request on a plaintext connection.
+        let authenticates = cluster.status.as_ref().is_some_and(|it| it.join.authentication);
+        let may_be_plain = desired.allows_plaintext() && !authenticates;
+        let pool = self.with_tls(certificates.client.clone(), may_be_plain);
+        Self { external: certificates.external.clone(), ..pool }
+    }
+
+    pub(super) fn external_access(&self) -> &ExternalAccess {
+        &self.external
+    }
+
+    /// Returns the TLS clients to try for an external member at `host`, each with whether it is from the join Secret.
+    /// Members that the user has added have a copy of this cluster's certificate, or their own from this cluster's CA.
+    pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
+        let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
+        let joined = for_host(&self.external.tls).map(|it| (it, true));
+        let own = [for_host(&self.tls), self.tls.clone()].into_iter().flatten();
+        joined.into_iter().chain(own.map(|it| (it, false))).collect()
     }
 
     /// Sets the namespace and domain for resolving short host names, which external members may advertise.
@@ -75,9 +110,12 @@ impl ConnectionPool {
         full.into_iter().chain([host.to_owned()]).collect()
     }
 
-    /// Returns the pool key for a URL. It includes the namespace, because a short name resolves differently in each.
+    /// Returns the pool key for a URL. It includes the namespace, because a short name resolves differently in each,
+    /// and the credentials, because a connection keeps the identity with which it was opened.
     fn url_key(&self, url: &str) -> String {
-        [self.search_domain.as_deref().unwrap_or_default(), " ", url].concat()
+        let own = self.tls.as_ref().map(TlsClient::server_name).unwrap_or_default();
+        let domain = self.search_domain.as_deref().unwrap_or_default();
+        [domain, &own, &self.external.fingerprint, url].join(" ")
     }
 
     /// Returns the pooled connection to the member in `pod`, or dials a new one.
@@ -96,8 +134,13 @@ impl ConnectionPool {
         let dialled = self.dial_pod(dial, pod, address);
         let (client, over_tls) = with_connect_timeout(dialled).await??;
         let address = address.to_owned();
-        let open =
-            PooledConnection { address, client: client.clone(), over_tls, used: Instant::now() };
+        let open = PooledConnection {
+            address,
+            client: client.clone(),
+            over_tls,
+            used: Instant::now(),
+            login_due: None,
+        };
         self.insert_connection(pod.uid.clone(), open);
         Ok(client)
     }
@@ -122,40 +165,69 @@ impl ConnectionPool {
     /// # Errors
     /// A user-facing message if the member is unreachable.
     pub async fn connect_to_url(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
-        let (over_tls, host, port) = parse_endpoint(url)?;
-        let (names, key) = (self.host_candidates(&host), self.url_key(url));
-        if let Some(open) = self.lock().get_mut(&key) {
-            open.used = Instant::now();
-            return Ok(open.client.clone());
-        }
-        let dialled = async {
-            let mut last = None;
-            for name in &names {
-                let dialled = match (over_tls, &self.tls) {
-                    (false, _) => dial.dial(name, port).await,
-                    (true, Some(tls)) => dial.dial_tls(name, port, tls).await,
-                    (true, None) => return None,
-                };
-                if dialled.is_ok() {
-                    return Some(dialled);
-                }
-                last = last.or(Some(dialled));
+        let (key, now) = (self.url_key(url), Instant::now());
+        let pooled = self.lock().get_mut(&key).map(|open| {
+            open.used = now;
+            (open.client.clone(), open.login_due)
+        });
+        let (client, login_due) = match pooled {
+            Some(pooled) => pooled,
+            None => {
+                let open = with_connect_timeout(self.dial_url(dial, url)).await??;
+                let dialled = (open.client.clone(), open.login_due);
+                self.insert_connection(key.clone(), open);
+                dialled
             }
-            last
         };
-        let dialled = with_connect_timeout(dialled).await?;
-        let client = dialled.ok_or(
-            "the endpoint uses TLS, and the operator has no certificate for it; bootstrap \
-             the cluster from a snapshot instead (spec.bootstrap.restore)",
-        )?;
-        let client =
-            client.map_err(|error| format!("cannot connect: {}", error_chain_to_string(&error)))?;
-        let client = MemberClient::new(client);
-        let address = url.to_owned();
-        let open =
-            PooledConnection { address, client: client.clone(), over_tls, used: Instant::now() };
-        self.insert_connection(key, open);
-        Ok(client)
+        let is_due = login_due.is_some_and(|due| due <= Instant::now());
+        let Some(login) = self.external.login.as_ref().filter(|_| is_due) else {
+            return Ok(client);
+        };
+        match client.log_in(&login.username, &login.password).await {
+            LoginOutcome::Admitted => {
+                if let Some(open) = self.lock().get_mut(&key) {
+                    open.login_due = Some(now + LOGIN_RENEWAL_INTERVAL);
+                }
+                Ok(client)
+            }
+            LoginOutcome::Rejected => {
+                Err("etcd rejects the username and password of the join Secret".to_owned())
+            }
+            // The member may still report its status.
+            LoginOutcome::Unknown => Ok(client),
+        }
+    }
+
+    async fn dial_url(&self, dial: &dyn Dial, url: &str) -> Result<PooledConnection, String> {
+        let (over_tls, host, port) = parse_endpoint(url)?;
+        let attempts: Vec<(Option<TlsClient>, bool)> = if over_tls {
+            let clients = self.external_tls_clients(&host).into_iter();
+            clients.map(|(tls, is_joined)| (Some(tls), is_joined)).collect()
+        } else {
+            // If the joined cluster has TLS, a plaintext URL in its member list must not expose the password.
+            vec![(None, self.external.tls.is_none())]
+        };
+        let mut first_error = None;
+        for name in self.host_candidates(&host) {
+            for (tls, may_log_in) in &attempts {
+                let dialled = match tls {
+                    Some(tls) => dial.dial_tls(&name, port, tls).await,
+                    None => dial.dial(&name, port).await,
+                };
+                match dialled.map(MemberClient::new) {
+                    Ok(client) => {
+                        let (address, used) = (url.to_owned(), Instant::now());
+                        let login_due = may_log_in.then_some(used);
+                        return Ok(PooledConnection { address, client, over_tls, used, login_due });
+                    }
+                    Err(error) => first_error = first_error.or(Some(error)),
+                }
+            }
+        }
+        Err(match first_error {
+            Some(error) => format!("cannot connect: {}", error_chain_to_string(&error)),
+            None => "the endpoint uses TLS, and the operator has no certificate for it".to_owned(),
+        })
     }
 
     /// Dials a pod, and returns the client and whether it uses TLS. May try both TLS and plaintext, because the pod

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ConnectionPool, Observed,
+    ConnectionPool, JoinTargetAccess, Observed,
     connections::parse_endpoint,
     parse_member_id,
     status_request::{MIN_UNHEALTHY_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusError},
@@ -38,6 +38,8 @@ pub struct ExternalMembers {
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
+    /// Whether the `remove-members` annotation also waives the backup before the removal.
+    pub skips_backup: bool,
     /// IDs of the learners and unresponsive external voters that the leader has no connection to.
     pub unreached: BTreeSet<u64>,
     /// Whether reading the leader's metrics failed. If so, it is unknown which members the leader is connected to.
@@ -64,6 +66,7 @@ pub struct JoinTargetCluster {
     pub says: BTreeMap<u64, Result<JoinTargetMember, String>>,
     /// Whether etcd authentication is enabled.
     pub authenticates: bool,
+    pub access: JoinTargetAccess,
 }
 
 /// The observed state of one member of a cluster that is to be joined.
@@ -76,11 +79,15 @@ pub struct JoinTargetMember {
     pub serves_metrics: bool,
 }
 
+/// The end of a `remove-members` annotation that waives the backup before the removal.
+pub(crate) const WITHOUT_BACKUP_SUFFIX: &str = "/anyway";
+
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
 pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
     let value = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
     let uid = cluster.uid().unwrap_or_default();
-    let value = value.and_then(|value| value.trim().split_once('/'));
+    let value = value.map(|it| it.trim().trim_end_matches(WITHOUT_BACKUP_SUFFIX));
+    let value = value.and_then(|value| value.split_once('/'));
     let ids = value.filter(|(own, _)| uid.split('-').next() == Some(own.trim()));
     let ids = ids.into_iter().flat_map(|(_, ids)| ids.split(|it: char| !it.is_ascii_hexdigit()));
     ids.filter_map(parse_member_id).collect()
@@ -105,7 +112,9 @@ impl ExternalMembers {
         let may_be_there = host.is_none() && observed.status.guest;
         let found = join.into_iter().flat_map(|it| &it.endpoints).filter(|_| may_be_there);
         let urls = members.flat_map(|it| &it.endpoints).chain(found).filter(|_| !has_left);
+        let approval = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
         Self {
+            skips_backup: approval.is_some_and(|it| it.trim().ends_with(WITHOUT_BACKUP_SUFFIX)),
             urls: urls.cloned().collect(),
             dismissed: approved_removals(cluster),
             host,
@@ -185,6 +194,9 @@ pub(super) async fn observe_join_target(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Result<JoinTargetCluster, String> {
+    if let Some(why) = &connections.external_access().problem {
+        return Err(why.clone());
+    }
     let endpoints: BTreeSet<String> = endpoints.iter().cloned().collect();
     let answers = fetch_external_statuses(&endpoints, endpoints.len(), dial, connections).await;
     let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
@@ -199,11 +211,18 @@ pub(super) async fn observe_join_target(
         }
         match fetch_join_target_at(url, answer, &endpoints, dial, connections).await {
             Ok(found) => return Ok(found),
+            Err(error) if answer.is_err() && url.trim().starts_with("https://") => {
+                why = format!("{url}: {error}. {TLS_ENDPOINT_ADVICE}");
+            }
             Err(error) => why = format!("{url}: {error}"),
         }
     }
     Err(why)
 }
+
+const TLS_ENDPOINT_ADVICE: &str = "For a TLS endpoint, spec.bootstrap.join.secretRef must name a \
+     Secret whose ca.crt verifies the server for that host, and whose tls.crt and tls.key the \
+     server accepts";
 
 async fn fetch_join_target_at(
     url: &str,
@@ -222,7 +241,8 @@ async fn fetch_join_target_at(
         .iter()
         .map(async |it| (it.id, fetch_member_details(it, endpoints, dial, connections).await));
     let says = join_all(says).await.into_iter().collect();
-    Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates })
+    let access = JoinTargetAccess::default();
+    Ok(JoinTargetCluster { id: report.cluster_id, members, says, authenticates, access })
 }
 
 /// Fetches a member's status and quota, trying its advertised client URLs and then the join endpoints.
@@ -273,13 +293,28 @@ async fn fetch_metrics_at(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Option<String> {
-    let (_, host, port) = parse_endpoint(url).ok()?;
+    let (over_tls, host, port) = parse_endpoint(url).ok()?;
+    let clients: Vec<_> = match over_tls {
+        true => connections
+            .external_tls_clients(&host)
+            .iter()
+            .map(|it| Some(it.0.for_http1()))
+            .collect(),
+        false => vec![None],
+    };
     for host in connections.host_candidates(&host) {
-        // A proxy or a TLS listener may answer with an error page.
-        if let Ok(page) = dial.page(&host, port, "/metrics").await
-            && page.contains("etcd_server_")
-        {
-            return Some(page);
+        for tls in &clients {
+            let page = match tls {
+                Some(tls) => {
+                    let page = dial.page_over_tls(&host, port, "/metrics", tls);
+                    timeout(STATUS_TIMEOUT, page).await.ok()?
+                }
+                None => dial.page(&host, port, "/metrics").await,
+            };
+            // A proxy may answer with an error page.
+            if let Some(page) = page.ok().filter(|it| it.contains("etcd_server_")) {
+                return Some(page);
+            }
         }
     }
     None

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 use kube::{Api, Client, ResourceExt};
 
 use super::{
-    ConnectionPool, Membership, Observed, connections::parse_endpoint, observe_etcd_members,
+    ConnectionPool, Membership, Observed, connections::parse_endpoint, join_access,
+    observe_etcd_members,
 };
 use crate::{
     api::{EtcdCluster, TenantPolicy},
@@ -74,14 +75,24 @@ pub(crate) async fn observe_permitted_members(
         host.found = Err(JoinDenied::EndpointNotAllowed { endpoint, namespace }.to_string());
         true
     });
-    let mut observed =
-        observe_etcd_members(identity, observed, backend.etcd.as_ref(), connections).await;
+    let dial = backend.etcd.as_ref();
+    let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
+    let is_tls_edit_held = desired.tls.as_ref().is_some_and(|it| it.kept.is_some());
+    if is_tls_edit_held && observed.status.join.authentication {
+        join_access::forget_disabled_authentication(&mut observed, dial, connections).await;
+    }
     if let Some(host) = &mut observed.others.host {
         check.endpoints.clone_from(&host.endpoints);
         if let Ok(target) = &host.found
             && let Err(why) = check.check_target(&target.members).await
         {
             host.found = Err(why.to_string());
+        }
+        if let Ok(target) = &mut host.found {
+            match join_access::check_access(target, &host.endpoints, dial, connections).await {
+                Ok(access) => target.access = access,
+                Err(why) => host.found = Err(why),
+            }
         }
     } else if let Membership::Known { members, .. } = &observed.membership
         && !observed.others.urls.is_empty()

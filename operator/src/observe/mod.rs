@@ -12,6 +12,7 @@ mod corruption;
 mod external_members;
 mod foreign_cluster;
 mod indexes;
+mod join_access;
 mod join_permission;
 mod kubernetes;
 mod live_pods;
@@ -57,7 +58,8 @@ pub use backups::{
     archiver::{ContinuousBackupView, LogArchiverPodView},
     drills::DrillCluster,
     latest_backup::{
-        BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackupTracker, PreUpgradeBackup,
+        BEFORE_REMOVAL_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackupTracker,
+        PreUpgradeBackup,
     },
     restores::{
         BEFORE_RESTORE_ANNOTATION, PreRestoreBackup, RestoreRequest, RestoreResolver, RestoreView,
@@ -75,9 +77,10 @@ pub(crate) use caches::fetch_uncached_objects;
 pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};
 pub use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
-pub(crate) use external_members::approved_removals;
 pub use external_members::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
+pub(crate) use external_members::{WITHOUT_BACKUP_SUFFIX, approved_removals};
 pub(crate) use indexes::{ClusterIndexes, cluster_of_claim, cluster_of_user};
+pub use join_access::{JoinTargetAccess, PeerTlsProblem};
 pub(crate) use join_permission::observe_permitted_members;
 pub(crate) use kubernetes::KubernetesObserver;
 pub use live_pods::list_live_pods;

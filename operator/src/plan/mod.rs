@@ -36,7 +36,7 @@ use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
 pub(crate) use membership::{
     deleted_claim::member_on_deleted_claim, evacuate::deleted_pvc_wait_reason,
-    grow::LEARNER_TIMEOUT,
+    grow::LEARNER_TIMEOUT, removal_backup::is_removal_backup_due,
 };
 use membership::{evacuate, external_members, external_removal};
 use outcome::RuleOutcome;

@@ -32,7 +32,7 @@ variant_names! {
     NotFenced, Rollout, OutsideWindow, Defragmentation, VersionRefused, SpecRefused,
     VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
-    VolumesNotTaken, LoginRequired, KubernetesRefuses,
+    BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses,
 }
 
 /// Defines a constant for each rule outside `RULES`, and lists them for [`rule_names`](super::rule_names).

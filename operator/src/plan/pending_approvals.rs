@@ -40,6 +40,7 @@ pub(crate) fn pending_approvals(plan: &Plan) -> Vec<PendingApproval> {
         | Waiting::MembershipUnknown { .. }
         | Waiting::OthersStay { .. }
         | Waiting::OtherMembers { .. }
+        | Waiting::BackupBeforeRemoval { .. }
         | Waiting::VoterUnhealthy { .. } => {
             plan.approvals.iter().map(|it| (it.annotation, Some(it.value.clone()))).collect()
         }

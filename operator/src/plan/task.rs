@@ -68,6 +68,8 @@ pub enum BackupReason {
     Log(Timestamp),
     /// The backup precedes a change of etcd's minor version.
     Upgrade,
+    /// The backup precedes the removal of the original members of a joined cluster.
+    Removal,
     /// The backup precedes an in-place restore from this source.
     Restore(Box<RestoreSource>),
 }
@@ -125,6 +127,9 @@ impl fmt::Display for BackupReason {
             Self::Log(_) => f.write_str("continuous backup needs a new base backup"),
             Self::Upgrade => {
                 f.write_str("a backup is required before etcd's minor version changes")
+            }
+            Self::Removal => {
+                f.write_str("a backup is required before the external members are removed")
             }
             Self::Restore(source) => {
                 write!(f, "a backup is required before the in-place restore of {}", source.backup)

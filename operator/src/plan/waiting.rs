@@ -105,6 +105,8 @@ pub enum Waiting {
         /// Whether the external members would keep quorum without the managed ones.
         alone: bool,
     },
+    /// The approved removal of a joined cluster's original members waits for a backup. `command` waives the backup.
+    BackupBeforeRemoval { backup: Option<String>, trouble: Option<String>, command: String },
     /// The cluster has external members that were added outside the operator.
     OtherMembers { others: String, word: String },
     /// `spec.size` is 0, but removing all managed members would leave too few external ones.
@@ -377,6 +379,17 @@ impl Waiting {
                     "the new member has all data, but serves requests only once the removal of \
                      {others} is approved. Make sure that {others} will not be restarted. Then \
                      run {word} and immediately point clients at this cluster"
+                ),
+            ),
+            Self::BackupBeforeRemoval { backup, trouble, command } => (
+                "BackupBeforeRemoval",
+                Step,
+                message!(
+                    "the external members are removed once a backup is complete{}{}. If the store \
+                     cannot be repaired, remove them without a backup: {}",
+                    format_if_present(backup, |name| format!(", EtcdBackup {name}")),
+                    parenthesized_suffix(trouble),
+                    if trouble.is_some() { command } else { "append /anyway to the annotation" }
                 ),
             ),
             Self::OtherMembers { others, word } => (

@@ -3,11 +3,15 @@
 //! Invariants: when this cluster joins an existing etcd cluster, one status write records both that cluster's ID and
 //! its members' endpoints. The operator has no other record of those endpoints.
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::truncate_to_seconds;
 use crate::{
-    api::{MemberRole, MemberStatus, version::EtcdVersion},
+    api::{JoinStatus, MemberRole, MemberStatus, version::EtcdVersion},
     etcd::Member,
     observe::{JoinTargetCluster, Observed},
-    plan::{Gate, Plan, Waiting},
+    plan::{Gate, Plan, Waiting, is_removal_backup_due},
     validate::Desired,
 };
 
@@ -17,6 +21,23 @@ pub(super) fn cluster_being_joined<'a>(
 ) -> Option<&'a JoinTargetCluster> {
     let joins = matches!(plan.waiting, Some(Waiting::Joining { .. }));
     observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
+}
+
+/// Computes `status.join`. `joined` is the cluster whose join this status write records, if any.
+pub(super) fn join_status(
+    desired: &Desired,
+    observed: &Observed,
+    joined: Option<&JoinTargetCluster>,
+    now: Timestamp,
+) -> JoinStatus {
+    let mut status = observed.status.join.clone();
+    if let Some(host) = joined {
+        status.authentication = host.authenticates;
+        status.users.clone_from(&host.access.managed_users);
+    }
+    let approved_at = status.removal_approved_at.take().unwrap_or(Time(truncate_to_seconds(now)));
+    status.removal_approved_at = is_removal_backup_due(desired, observed).then_some(approved_at);
+    status
 }
 
 /// Returns initial statuses for the members of the cluster being joined, before the operator has observed them.

@@ -94,6 +94,7 @@ pub fn compute_status(
             (None, None) => members::compute_member_statuses(desired, observed, &gate, now),
         },
         guest: external_members::has_joined_external_cluster(desired, observed, plan),
+        join: external_members::join_status(desired, observed, joined, now),
         pending_approvals: pending_approvals(plan),
         kept_volumes: kept_volumes(observed),
         shard_lease: previous.shard_lease.clone(),

@@ -4,6 +4,7 @@
 
 pub mod backup;
 pub mod drift;
+pub(crate) mod join_secret;
 pub mod member_annotation;
 pub mod member_config;
 pub mod network_policy;

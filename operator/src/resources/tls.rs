@@ -96,6 +96,12 @@ pub(super) fn tls_config_lines(desired: &Desired) -> String {
              client-cert-file: {TLS_MOUNT}/peer-client.crt\n  client-key-file: {TLS_MOUNT}/peer-client.key\n  \
              client-cert-auth: true\n  trusted-ca-file: {CA_BUNDLE_MOUNT}/{PEER_CA_BUNDLE_KEY}\n"
         );
+        if desired.trusts_joined_peers {
+            // External members on hosts reach pods from addresses that their certificates do not name, such as that of
+            // a tunnel. etcd 3.6 reads the first key, and etcd 3.5 the second.
+            lines +=
+                "  skip-client-san-verification: true\nPeerTLSInfo: {SkipClientSANVerify: true}\n";
+        }
     }
     lines
 }
@@ -363,18 +369,18 @@ fn render_secret<const N: usize>(
     })
 }
 
-fn read_key_pair(secret: &Secret, name: &str) -> Option<CertKeyPair> {
+pub(super) fn read_key_pair(secret: &Secret, name: &str) -> Option<CertKeyPair> {
     let [certificate, key] = cert_and_key_file_names(name).map(|key| secret_text(secret, &key));
     Some(CertKeyPair { certificate: certificate?, key: key? })
 }
 
-fn secret_bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
+pub(super) fn secret_bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
     Some(&secret.data.as_ref()?.get(key)?.0)
 }
 
 /// Returns a Secret value as text, decoded lossily: PEM blocks are ASCII, but the comments around them may be in any
 /// encoding.
-fn secret_text(secret: &Secret, key: &str) -> Option<String> {
+pub(super) fn secret_text(secret: &Secret, key: &str) -> Option<String> {
     Some(String::from_utf8_lossy(secret_bytes(secret, key)?).into_owned())
 }
 

@@ -22,6 +22,7 @@ use super::{
         ca_name_suffix, cluster_name_from_ca, expiry_time, has_ed25519_key, is_chain_signed_by,
         parse_chain, valid_from,
     },
+    signing_key::CaSigningKey,
 };
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -231,8 +232,7 @@ impl CertKeyPair {
         subject: &CertificateSubject<'_>,
         now: Timestamp,
     ) -> Result<Self, TlsError> {
-        let signer = KeyPair::from_pem(&self.key)?;
-        let issuer = Issuer::from_ca_cert_pem(&self.certificate, signer)?;
+        let issuer = Issuer::from_ca_cert_pem(&self.certificate, CaSigningKey::new(self)?)?;
         let mut params = CertificateParams::default();
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         match subject {

@@ -232,7 +232,7 @@ pub(super) fn parse_chain(certificates: &str) -> Result<Vec<CertificateDer<'stat
     all.ok().filter(|all| !all.is_empty()).ok_or(TlsError::NotACertificate("tls.crt"))
 }
 
-fn inspect_leaf<T>(
+pub(super) fn inspect_leaf<T>(
     certificate: &str,
     inspect: impl FnOnce(&X509Certificate<'_>) -> T,
 ) -> Result<T, TlsError> {

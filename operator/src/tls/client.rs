@@ -4,17 +4,18 @@ use std::{
     fmt,
     future::Future,
     io,
+    net::Ipv4Addr,
     sync::{Arc, OnceLock},
 };
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::{
-    ClientConfig,
+    ClientConfig, SupportedProtocolVersion,
     client::Resumption,
     crypto::ring,
     pki_types::{PrivateKeyDer, ServerName, pem::PemObject},
-    version::TLS13,
+    version::{TLS12, TLS13},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -52,7 +53,7 @@ impl TlsClient {
     ) -> Result<Self, TlsError> {
         let name = ServerName::try_from(name.to_owned());
         let name = name.map_err(|error| TlsError::Name(error.to_string()))?;
-        Self::from_server_name(authorities, own, name)
+        Self::from_server_name(authorities, own, name, &[&TLS13])
     }
 
     /// Like [`Self::new`], but the expected server name is the first of `names` that the certificate `server` covers.
@@ -62,17 +63,47 @@ impl TlsClient {
         server: &str,
         names: &[String],
     ) -> Result<Self, TlsError> {
-        Self::from_server_name(authorities, own, first_name_covered_by_cert(server, names)?)
+        Self::from_server_name(
+            authorities,
+            own,
+            first_name_covered_by_cert(server, names)?,
+            &[&TLS13],
+        )
+    }
+
+    /// Creates a client for external members, which may be limited to TLS 1.2. Each has its own certificate, so call
+    /// [`Self::for_host`] before connecting.
+    pub(crate) fn for_external_members(
+        authorities: &[String],
+        own: Option<&CertKeyPair>,
+    ) -> Result<Self, TlsError> {
+        let name = ServerName::from(Ipv4Addr::UNSPECIFIED);
+        Self::from_server_name(authorities, own, name, &[&TLS13, &TLS12])
+    }
+
+    /// Returns a copy that expects a certificate for `host`, which is a DNS name or an IP address.
+    pub(crate) fn for_host(&self, host: &str) -> Result<Self, TlsError> {
+        let name = ServerName::try_from(host.to_owned());
+        let name = name.map_err(|_| TlsError::Name(host.to_owned()))?;
+        Ok(Self { name, ..self.clone_for_new_server() })
+    }
+
+    /// Returns a copy that negotiates HTTP/1.1 instead of HTTP/2.
+    pub(crate) fn for_http1(&self) -> Self {
+        let mut config = ClientConfig::clone(&self.config);
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Self { config: Arc::new(config), ..self.clone() }
     }
 
     fn from_server_name(
         authorities: &[String],
         own: Option<&CertKeyPair>,
         name: ServerName<'static>,
+        versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Self, TlsError> {
         let invalid = |error: rustls::Error| TlsError::Unsound(error.to_string());
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_protocol_versions(&[&TLS13])
+            .with_protocol_versions(versions)
             .map_err(invalid)?
             .with_root_certificates(build_root_store(authorities)?);
         let mut config = match own {

@@ -170,6 +170,7 @@ fn desired_certificates(
         signers,
         own: None,
         names: &[],
+        joined: None,
         peer_names: &[],
         members_know,
         members_show: true,

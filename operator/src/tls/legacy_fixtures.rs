@@ -31,6 +31,7 @@ pub(super) fn legacy_certificates(
         signers: &signers,
         own: None,
         names,
+        joined: None,
         peer_names: names,
         members_know: true,
         members_show: true,

@@ -12,8 +12,10 @@ mod client;
 pub(crate) mod hex;
 #[cfg(test)]
 mod interleavings;
+mod join;
 #[cfg(test)]
 mod legacy_fixtures;
+mod signing_key;
 mod state;
 
 use std::fmt;
@@ -24,6 +26,8 @@ pub use authority::{ClusterCas, RotatingCa};
 pub(crate) use bundle::read_bundle;
 pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
+pub use join::{ExternalAccess, JoinedCas, PasswordLogin};
+pub(crate) use join::{InvalidJoinSecret, JoinCredentials};
 pub use state::{Certificates, CertificatesState};
 
 /// The former name of [`ExternalCertificate`].

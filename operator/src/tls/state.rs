@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::TlsClient;
+use super::{ExternalAccess, TlsClient};
 
 /// The certificates that are currently usable for a cluster, and their status.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +19,10 @@ pub struct Certificates {
     pub users_without: BTreeMap<String, String>,
     /// Whether the operator is waiting for an external issuer to sign a certificate.
     pub is_awaited: bool,
+    /// The operator's access to the members of a joined cluster.
+    pub external: ExternalAccess,
+    /// Whether members trust the peer CA of a joined cluster.
+    pub trusts_joined_peers: bool,
 }
 
 /// Certificate details reported in the cluster's status.

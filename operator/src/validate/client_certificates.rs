@@ -11,7 +11,7 @@ use kube::ResourceExt;
 
 use super::DesiredStateInputs;
 use crate::{
-    api::{EtcdUser, TlsMode},
+    api::{EtcdCluster, EtcdUser, TlsMode},
     cluster::desired::{Desired, DesiredTls},
     resources::tls,
 };
@@ -49,15 +49,31 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             )
         }
     };
-    let tls = desired.tls.get_or_insert_with(|| DesiredTls {
-        mode: TlsMode::Required,
+    let tls = desired.tls.get_or_insert_with(preferred_tls);
+    (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
+}
+
+/// Keeps client certificates on in a cluster that joined one with etcd authentication. The operator logs in with one.
+pub(super) fn keep_operator_login(desired: &mut Desired, cluster: &EtcdCluster) {
+    let authenticates = cluster.status.as_ref().is_some_and(|it| it.join.authentication);
+    if !authenticates || desired.tls.as_ref().is_some_and(|it| it.client_certificates) {
+        return;
+    }
+    let why = "etcd authentication is enabled, and the operator logs in with a certificate: run \
+         `etcdctl auth disable` before turning off TLS or client certificates in spec.tls";
+    let tls = desired.tls.get_or_insert_with(preferred_tls);
+    (tls.client_certificates, tls.kept) = (true, Some(why.to_owned()));
+}
+
+fn preferred_tls() -> DesiredTls {
+    DesiredTls {
+        mode: TlsMode::Preferred,
         client_certificates: true,
         dns_names: Vec::new(),
         secret: None,
         issuer: None,
         kept: None,
-    });
-    (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
+    }
 }
 
 fn template_requires_certificates(set: &StatefulSet) -> bool {

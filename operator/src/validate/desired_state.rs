@@ -6,7 +6,8 @@ use kube::ResourceExt;
 
 use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
-    client_certificates::keep_client_certs_required, defaults::apply_defaults,
+    client_certificates::{keep_client_certs_required, keep_operator_login},
+    defaults::apply_defaults,
     validate_without_hash,
 };
 use crate::{
@@ -36,22 +37,30 @@ pub(crate) fn desired_state(
         (desired.version, desired.image) = (version, image);
     }
     keep_client_certs_required(&mut desired, inputs);
+    keep_operator_login(&mut desired, cluster);
     if let Some(certificates) = inputs.certificates {
         if desired.tls.is_some() && certificates.client.is_none() {
             check_can_run_without_tls(cluster, certificates)?;
             desired.tls = None;
         }
         desired.accepted.clone_from(&certificates.accepted);
+        desired.trusts_joined_peers = certificates.trusts_joined_peers;
     }
     let over_tls = desired.tls.is_some();
-    // A new cluster has no recorded peer mode, so the spec decides. A cluster that joins an existing one uses plaintext
-    // peer connections; see `plan/bootstrap/join.rs`.
+    // A new cluster has no recorded peer mode, so the spec decides. A cluster that joins an existing one uses peer TLS
+    // if the join Secret has a peer CA; `plan/bootstrap/join_security.rs` checks that the external members do the same.
     let joins = cluster.spec.bootstrap.as_ref().is_some_and(|it| it.join.is_some());
     desired.has_others =
         joins && !cluster.is_bootstrapped() || has_external_members(cluster, &desired);
-    let initial = if over_tls && !joins { PeerConnections::Secure } else { PeerConnections::Plain };
+    let is_secure = over_tls && (!joins || desired.trusts_joined_peers);
+    let initial = if is_secure { PeerConnections::Secure } else { PeerConnections::Plain };
     let adopted = adopted_peer_mode(inputs.live).filter(|_| over_tls);
-    let peers = setup.peers.or(adopted).unwrap_or(initial);
+    // While a join is refused, the user may still correct the Secret, so the mode in the status is not final.
+    let is_undecided = joins
+        && !cluster.is_bootstrapped()
+        && inputs.live.config_map.is_none()
+        && adopted.is_none();
+    let peers = setup.peers.filter(|_| !is_undecided).or(adopted).unwrap_or(initial);
     desired.peers = PeerListeners::for_tls_migration(peers, over_tls);
     desired.identity.secure_peers = peers == PeerConnections::Secure;
     desired.template_hash = template_hash(&desired);

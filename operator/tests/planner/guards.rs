@@ -243,7 +243,7 @@ fn tls_required_cluster_does_not_join_a_plaintext_cluster() {
         id: 0xc,
         members: Vec::new(),
         says: Default::default(),
-        authenticates: false,
+        ..JoinTargetCluster::default()
     };
     observed.others.host =
         Some(JoinTarget { endpoints: vec!["http://etcd.old:2379".into()], found: Ok(found) });

@@ -272,7 +272,7 @@ pub(super) fn plan_join(change: impl FnOnce(&mut Desired, &mut JoinTargetCluster
         (member.id, Ok(JoinTargetMember { report, quota: Some(2 << 30), serves_metrics: true }))
     });
     let says = says.collect();
-    let mut found = JoinTargetCluster { id: 0xc, members, says, authenticates: false };
+    let mut found = JoinTargetCluster { id: 0xc, members, says, ..JoinTargetCluster::default() };
     change(&mut desired, &mut found);
     let endpoints = vec!["http://etcd.old:2379".to_owned()];
     observed.others.host = Some(JoinTarget { endpoints, found: Ok(found) });

@@ -400,6 +400,7 @@ pub fn desired() -> Desired {
         peers: Default::default(),
         accepted: None,
         has_others: false,
+        trusts_joined_peers: false,
         network_policy: Default::default(),
         client_service: Default::default(),
         claims: Default::default(),

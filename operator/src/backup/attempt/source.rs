@@ -78,7 +78,8 @@ fn select_snapshot_member<'a>(
     number: u32,
 ) -> Option<&'a MemberStatus> {
     let members = cluster.status.iter().flat_map(|status| &status.members);
-    let healthy = members.filter(|it| it.healthy && !it.learner);
+    // A backup pod has neither the address of an external member nor credentials for it.
+    let healthy = members.filter(|it| it.healthy && !it.learner && it.endpoints.is_empty());
     let (leader, mut healthy): (Vec<_>, Vec<_>) =
         healthy.partition(|it| it.role == MemberRole::Leader);
     let first = uid_hash(backup) % healthy.len().max(1);

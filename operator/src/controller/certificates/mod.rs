@@ -5,6 +5,7 @@
 //! until then.
 
 mod cert_manager;
+mod join;
 mod objects;
 mod publish;
 mod rotation;
@@ -29,13 +30,14 @@ use crate::{
     },
     error::error_chain_to_string,
     k8s::lookup::find_by_name,
-    resources::tls as render,
+    resources::{join_secret, tls as render},
     tls::{
         ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
-        ExternalCaPolicy, ExternalCertificate, TlsClient, TlsError,
+        ExternalCaPolicy, ExternalCertificate, JoinCredentials, TlsClient, TlsError,
     },
 };
 use cert_manager::IssuanceResult;
+use join::JoinSettings;
 
 /// Interval between reconciles of certificates whose Secrets are all watched, and that need no renewal in that time.
 const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -88,6 +90,9 @@ pub(super) async fn reconcile_certificates(
         let kept = desired.tls.as_ref().and_then(|tls| tls.kept.clone());
         state.trouble = state.trouble.take().or(kept);
     }
+    if desired.tls.is_none() && cluster.join_secret_name().is_some() {
+        certificates.external.problem = Some(join::NEEDS_TLS_MESSAGE.to_owned());
+    }
     Ok(certificates)
 }
 
@@ -119,13 +124,13 @@ async fn reconcile_certs_unless_cached(
     {
         return Ok(known);
     }
-    let tls = cluster.spec.tls.as_ref();
     let reconciler = CertificateReconciler {
         context,
         desired,
         users,
         accepted: &accepted,
-        trusts_issuer: tls.and_then(|tls| tls.trust_issuer_for_clients),
+        trusts_issuer: cluster.spec.tls.as_ref().and_then(|tls| tls.trust_issuer_for_clients),
+        join: JoinSettings::new(cluster, desired.has_others),
     };
     let result = match desired.paused {
         true => reconciler.read_certs_without_rotating().await,
@@ -173,7 +178,7 @@ fn hash_certificate_inputs(
     let bundle = context.stores.template_ca_config_map_name(identity);
     let exists =
         bundle.as_ref().is_some_and(|it| context.stores.has_config_map(it, &identity.namespace));
-    (bundle, exists).hash(&mut hasher);
+    (bundle, exists, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
     hasher.finish()
 }
 
@@ -225,6 +230,7 @@ struct CertificateReconciler<'a> {
     accepted: &'a BTreeSet<String>,
     /// The value of `spec.tls.trustIssuerForClients`.
     trusts_issuer: Option<bool>,
+    join: JoinSettings<'a>,
 }
 
 impl CertificateReconciler<'_> {
@@ -263,7 +269,8 @@ impl CertificateReconciler<'_> {
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
         let missing = || format!("there is no Secret {name}, and the cluster is paused");
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
-        Ok((self.build_certificates(&in_use, None, BTreeSet::new())?, Stability::Unsettled))
+        let copy = kept.as_ref().map(join_secret::read_copy).unwrap_or_default();
+        Ok((self.build_certificates(&in_use, &copy, None, BTreeSet::new())?, Stability::Unsettled))
     }
 
     /// Advances the rotation by one step. Returns the certificates, and how soon they need another reconcile.
@@ -271,63 +278,101 @@ impl CertificateReconciler<'_> {
         let identity = &self.desired.identity;
         let kept = self.get_object_owned_by_cluster::<Secret>(&identity.tls_secret_name()).await?;
         let before = kept.as_ref().and_then(render::read_active_certificates);
+        let copy = kept.as_ref().map(join_secret::read_copy).unwrap_or_default();
         let tls = match (&self.desired.tls, &before) {
             (Some(tls), _) => tls,
-            (None, Some(before)) => return self.keep_certs_while_disabling_tls(before).await,
+            (None, Some(before)) => {
+                return self.keep_certs_while_disabling_tls(before, &copy).await;
+            }
             (None, None) => &TLS_WHILE_DISABLING,
         };
+        let (joined, join_problem) = self.next_join_credentials(&copy, before.as_ref()).await?;
+        // Until the join begins, no member uses the certificates, so a corrected Secret needs no rotation.
+        let before = before.filter(|_| self.join.is_bootstrapped || joined.cas == copy.cas);
         let signers = self.ensure_cluster_cas().await?;
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
-        let policy = match (self.trusts_issuer, &before) {
-            (Some(true), _) => ExternalCaPolicy::Accepted,
-            // If the field is unset, keep accepting the clients that are already accepted.
-            (None, Some(before)) => before.external_ca_policy(&signers),
-            (Some(false), _) | (None, None) => ExternalCaPolicy::Refused,
-        };
+        let policy = self.external_ca_policy(before.as_ref(), &joined, &signers);
         let (names, peer_names) = (self.server_certificate_names(), identity.member_dns_names());
+        let joined_cas = self.join.cas_in_use(&joined);
         let target = DesiredCertificates {
             signers: &signers,
             own: own.as_ref(),
+            joined: Some(&joined_cas),
             names: &names,
             peer_names: &peer_names,
             members_know: before.as_ref().is_none_or(|it| self.all_members_use_trust_bundle(it)),
             members_show: true,
             now: self.now(),
         };
-        let mut next = match &before {
-            Some(before) => self.next_rotation_certificates(before, &target, policy).await?,
-            None => ActiveCertificates::issue_initial_with_policy(&target, policy)?,
-        };
-        if let Some(before) = before.as_ref().filter(|before| **before != next)
-            && self.publish_certificates(before, &signers).await?.has_changed
-        {
-            // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
-            let gateway = next.gateway;
-            next = ActiveCertificates { changed: target.now, gateway, ..before.clone() };
-        }
-        let is_unchanged = before.as_ref() == Some(&next);
+        let next = self.next_certificates(before.as_ref(), &target, policy).await?;
+        let is_unchanged = before.as_ref() == Some(&next) && joined == copy;
         let settled = is_unchanged && target.members_know && problem.is_none() && !is_awaited;
         let are_known = target.members_know && before.is_some();
         let useless =
             if are_known { BTreeSet::new() } else { self.unusable_trust_bundles(&next).await? };
-        let mut certificates = self.build_certificates(&next, problem, useless)?;
+        let mut certificates = self.build_certificates(&next, &joined, problem, useless)?;
+        certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
-            state.note = self.certificate_advice(tls, own.as_ref(), policy, &signers);
+            let advice = self.certificate_advice(tls, &target, policy);
+            state.note = self.join.client_ca_advice(&joined).or(advice);
         }
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
-            let target = render::active_certificates_secret(self.desired, &next, name);
+            let mut target = render::active_certificates_secret(self.desired, &next, name);
+            join_secret::add_copy(&mut target, &joined, kept.as_ref());
             self.create_or_update(kept.as_ref(), target).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
         let published = self.publish_certificates(&next, &signers).await?;
         let settled = settled && published.without.is_empty();
         certificates.users_without = published.without;
-        if settled && is_stable_without_polling(&next, &target, policy) {
-            return Ok((certificates, Stability::Lasting));
+        let stability = match settled {
+            true if self.join.is_secret_in_use() => {
+                Stability::from_settled(self.join.is_bootstrapped)
+            }
+            true if is_stable_without_polling(&next, &target, policy) => Stability::Lasting,
+            _ => Stability::from_settled(settled),
+        };
+        Ok((certificates, stability))
+    }
+
+    fn external_ca_policy(
+        &self,
+        before: Option<&ActiveCertificates>,
+        joined: &JoinCredentials,
+        signers: &ClusterCas,
+    ) -> ExternalCaPolicy {
+        match (self.trusts_issuer, before) {
+            (Some(true), _) => ExternalCaPolicy::Accepted,
+            // If the field is unset, keep accepting the clients that are already accepted. Trust in a joined cluster's
+            // CA says nothing about the issuer.
+            (None, Some(before)) => {
+                let mut before = before.clone();
+                before.accepted.retain(|it| !joined.cas.clients.contains(it));
+                before.external_ca_policy(signers)
+            }
+            (Some(false), _) | (None, None) => ExternalCaPolicy::Refused,
         }
-        Ok((certificates, Stability::from_settled(settled)))
+    }
+
+    /// Returns the initial certificates, or those that follow `before`.
+    async fn next_certificates(
+        &self,
+        before: Option<&ActiveCertificates>,
+        target: &DesiredCertificates<'_>,
+        policy: ExternalCaPolicy,
+    ) -> Result<ActiveCertificates, CertificateError> {
+        let Some(before) = before else {
+            return Ok(ActiveCertificates::issue_initial_with_policy(target, policy)?);
+        };
+        let next = self.next_rotation_certificates(before, target, policy).await?;
+        if *before != next && self.publish_certificates(before, target.signers).await?.has_changed {
+            // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
+            let gateway = next.gateway;
+            return Ok(ActiveCertificates { changed: target.now, gateway, ..before.clone() });
+        }
+        Ok(next)
     }
 
     /// Keeps using the certificates `in_use` while TLS is being disabled. They are settled once all running members
@@ -335,16 +380,21 @@ impl CertificateReconciler<'_> {
     async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
+        joined: &JoinCredentials,
     ) -> Result<(Certificates, Stability), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
         let useless = self.unusable_trust_bundles(in_use).await?;
         let is_settled = useless.is_empty();
-        Ok((self.build_certificates(in_use, None, useless)?, Stability::from_settled(is_settled)))
+        Ok((
+            self.build_certificates(in_use, joined, None, useless)?,
+            Stability::from_settled(is_settled),
+        ))
     }
 
     fn build_certificates(
         &self,
         in_use: &ActiveCertificates,
+        joined: &JoinCredentials,
         problem: Option<String>,
         useless: BTreeSet<String>,
     ) -> Result<Certificates, TlsError> {
@@ -363,6 +413,8 @@ impl CertificateReconciler<'_> {
             }),
             users_without: BTreeMap::new(),
             is_awaited: false,
+            external: joined.access(in_use)?,
+            trusts_joined_peers: joined.are_peers_trusted_by(in_use),
         })
     }
 
@@ -370,12 +422,11 @@ impl CertificateReconciler<'_> {
     fn certificate_advice(
         &self,
         tls: &DesiredTls,
-        own: Option<&ExternalCertificate>,
+        target: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
-        signers: &ClusterCas,
     ) -> Option<String> {
-        let Some(own) = own else {
-            let date = signers.clients.legacy_ca_rotation_time()?.strftime("%F");
+        let Some(own) = target.own else {
+            let date = target.signers.clients.legacy_ca_rotation_time()?.strftime("%F");
             let secret = self.desired.identity.ca_secret_name();
             return Some(format!(
                 "many Java clients do not support the key type of the cluster's CA. The CA will be \
@@ -383,7 +434,9 @@ impl CertificateReconciler<'_> {
                  etcd rejects applications that have not reloaded their client Secret"
             ));
         };
-        if !tls.client_certificates || self.trusts_issuer.is_some() {
+        let mut joined = target.joined.iter().flat_map(|it| &it.clients);
+        let is_joined_ca = joined.any(|ca| own.server.is_signed_by(ca));
+        if !tls.client_certificates || self.trusts_issuer.is_some() || is_joined_ca {
             return None;
         }
         let are_accepted = policy == ExternalCaPolicy::Accepted && !own.authorities.is_empty();
@@ -504,7 +557,10 @@ pub(crate) async fn read_current_certificates(
     let secrets: Api<Secret> = Api::namespaced(kube.clone(), &identity.namespace);
     let secret = secrets.get_opt(&identity.tls_secret_name()).await?;
     let found = secret.as_ref().and_then(render::client_from_secret);
+    let joined = secret.as_ref().map(join_secret::read_copy).unwrap_or_default();
     Ok(found.map(|(client, in_use)| Certificates {
+        external: joined.access(&in_use).unwrap_or_default(),
+        trusts_joined_peers: joined.are_peers_trusted_by(&in_use),
         client: Some(client),
         accepted: Some(identity.ca_bundle_name(&in_use.ca_bundle_hash())),
         ..Certificates::default()

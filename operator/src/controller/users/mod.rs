@@ -98,7 +98,9 @@ impl ReconcileRound<'_> {
             debug!(cluster, why, "failed to reconcile users, retrying");
             UserSyncOutcome::Unsettled
         });
-        let may_act = requires_certs || outcome != UserSyncOutcome::Unsettled;
+        // In these clusters the operator never disables auth, so restarts have nothing to wait for.
+        let keeps_auth = observed.status.join.authentication || !observed.others.urls.is_empty();
+        let may_act = requires_certs || keeps_auth || outcome != UserSyncOutcome::Unsettled;
         if may_act {
             memory.record_user_sync(self.cluster, fingerprint, outcome);
         }
@@ -181,7 +183,7 @@ impl ReconcileRound<'_> {
             Err(why) => return Ok(Err(why)),
         };
         let mut target = diff::desired_permissions(users.iter().map(AsRef::as_ref));
-        let found = match read_auth_state(&member, &target).await {
+        let found = match read_auth_state(&member, &target, &observed.status.join.users).await {
             Ok(found) => found,
             Err(failed) => return Ok(Err(error_chain_to_string(&failed))),
         };
@@ -211,8 +213,9 @@ impl ReconcileRound<'_> {
             }
         }
         let mut next = diff::plan_auth_changes(&target, &found);
-        if !self.desired.requires_client_certificates() && diff::is_auth_enabled_by_operator(&found)
-        {
+        let is_ours =
+            diff::is_auth_enabled_by_operator(&found) && !observed.status.join.authentication;
+        if is_ours && !self.desired.requires_client_certificates() {
             next.changes.push(AccessChange::Disable);
         }
         if !observed.others.urls.is_empty() {
@@ -278,9 +281,11 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
 }
 
 /// Reads etcd's users and roles. Covers only the users in `target`, `root`, `client` and operator-created users.
+/// Omits the `inherited` users of a joined cluster unless they are in `target`, so that they are never deleted.
 async fn read_auth_state(
     member: &MemberClient,
     target: &BTreeMap<String, Permissions>,
+    inherited: &[String],
 ) -> Result<AuthState, EtcdCallError> {
     let mut found = AuthState { enabled: member.is_auth_enabled().await?, ..AuthState::default() };
     if !found.enabled && target.is_empty() {
@@ -288,7 +293,9 @@ async fn read_auth_state(
         return Ok(found);
     }
     for role in member.list_roles().await? {
-        if let Some(user) = diff::user_of_role(&role) {
+        if let Some(user) = diff::user_of_role(&role)
+            && (target.contains_key(user) || !inherited.iter().any(|it| it == user))
+        {
             let permissions = member.role_permissions(&role).await?;
             found.roles.insert(user.to_owned(), permissions);
         }

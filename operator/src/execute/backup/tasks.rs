@@ -14,7 +14,7 @@ use crate::{
     error::{error_chain_to_string, permanent_rejection},
     execute::{Executor, WriteFailed, create_if_missing, delete_by_uid, force_delete},
     observe::{
-        BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed,
+        BEFORE_REMOVAL_ANNOTATION, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, Observed,
         before_restore_annotation_value,
     },
     plan::{BackupReason, Task},
@@ -167,6 +167,7 @@ impl Executor<'_> {
             BackupReason::Upgrade => {
                 (BEFORE_UPGRADE_ANNOTATION, self.cluster.spec.version.clone(), None)
             }
+            BackupReason::Removal => (BEFORE_REMOVAL_ANNOTATION, "true".to_owned(), None),
             BackupReason::Restore(source) => {
                 let value = before_restore_annotation_value(source);
                 (BEFORE_RESTORE_ANNOTATION, value, Some(source.store.clone()))

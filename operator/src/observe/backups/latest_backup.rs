@@ -24,6 +24,9 @@ use crate::{
 /// Annotation that marks the backup taken before a minor version change of etcd.
 pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 
+/// Annotation that marks the backup taken before the original members of a joined cluster are removed.
+pub const BEFORE_REMOVAL_ANNOTATION: &str = "etcd.etcd.io/before-removal";
+
 /// Returns the name of the cluster that a backup pod reads, or an empty string.
 pub(crate) fn cluster_of_backup_pod(pod: &Pod) -> String {
     cluster_of_backup(pod).cloned().unwrap_or_default()
@@ -69,7 +72,7 @@ impl LatestBackupTracker {
             Event::InitDone => {
                 let listed = std::mem::take(&mut known.listed);
                 for ((namespace, _), latest) in &mut known.clusters {
-                    latest.forget_deleted_upgrade_backups(|name| {
+                    latest.forget_deleted_backups(|name| {
                         listed.contains(&(namespace.clone(), name.to_owned()))
                     });
                 }
@@ -141,8 +144,14 @@ impl LatestBackupTracker {
         let mut latest = self.lock().clusters.get(&key)?.clone();
         let own = identity.namespace_name_and_uid();
         if latest.cluster.as_ref().is_some_and(|it| *it != own) {
-            let LatestBackup { failing, upgrades, deleted, .. } = latest;
-            latest = LatestBackup { failing, upgrades, deleted, ..LatestBackup::default() };
+            let LatestBackup { failing, upgrades, deleted, before_removal, .. } = latest;
+            latest = LatestBackup {
+                failing,
+                upgrades,
+                deleted,
+                before_removal,
+                ..LatestBackup::default()
+            };
         }
         Some(latest)
     }
@@ -186,6 +195,8 @@ pub struct LatestBackup {
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
+    /// Whether each backup that precedes a removal of external members is complete, by name.
+    pub before_removal: BTreeMap<String, bool>,
     /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,
     /// Creation times of the consecutive backups that the log archiver has requested since any other backup completed.
@@ -216,6 +227,9 @@ impl LatestBackup {
             let seen = PreUpgradeBackup { created, is_complete };
             self.upgrades.insert(backup.name_any(), seen);
         }
+        if backup.annotations().contains_key(BEFORE_REMOVAL_ANNOTATION) {
+            self.before_removal.insert(backup.name_any(), status.completed.is_some());
+        }
         // An EtcdBackup that was recreated without its status may have completed long before its creation time.
         let completed = status.completed.as_ref().map(|it| it.0);
         let as_of = completed.map_or(created, |it| it.min(created));
@@ -243,7 +257,7 @@ impl LatestBackup {
     fn record_deletion(&mut self, backup: &EtcdBackup) {
         let name = backup.name_any();
         self.begun.take_if(|(begun, _)| *begun == name);
-        self.forget_deleted_upgrade_backups(|other| other != name);
+        self.forget_deleted_backups(|other| other != name);
         let is_final = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
         let created = backup.creation_timestamp().filter(|_| !is_final);
         let Some(created) = created.map(|it| it.0) else { return };
@@ -257,8 +271,9 @@ impl LatestBackup {
         }
     }
 
-    /// Drops incomplete pre-upgrade backups that no longer exist, so that the upgrade stops waiting for them.
-    fn forget_deleted_upgrade_backups(&mut self, exists: impl Fn(&str) -> bool) {
+    /// Drops incomplete backups that no longer exist, so that an upgrade or a removal stops waiting for them.
+    fn forget_deleted_backups(&mut self, exists: impl Fn(&str) -> bool) {
+        self.before_removal.retain(|name, is_complete| *is_complete || exists(name));
         let deleted = &mut self.deleted;
         self.upgrades.retain(|name, backup| {
             let stays = backup.is_complete || exists(name);

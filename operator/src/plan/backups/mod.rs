@@ -7,7 +7,10 @@ mod archiver;
 
 use jiff::Timestamp;
 
-use super::{BackupReason, Plan, Task, Waiting, must_defer_maintenance, restore::lost_data};
+use super::{
+    BackupReason, Plan, Task, Waiting, membership::removal_backup, must_defer_maintenance,
+    restore::lost_data,
+};
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     backup::{DrillStep, due_backup, plan_drill},
@@ -38,6 +41,7 @@ pub(super) fn backup_tasks(
         stop_restore_task(observed),
         discard_restored_data_task(desired, observed),
         pre_restore_backup(desired, observed, plan),
+        removal_backup::backup_task(desired, observed),
         // A pre-upgrade backup taken now would be stale when the maintenance window opens.
         backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),

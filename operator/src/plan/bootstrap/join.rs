@@ -6,6 +6,7 @@
 
 use std::net::IpAddr;
 
+use super::join_security::{client_access_problem, peer_access_problem};
 use crate::{
     api::version::EtcdVersion,
     cluster::defaults::{database_capacity_bytes, required_volume_bytes},
@@ -23,7 +24,7 @@ const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
 /// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether
 /// the leader can reach a new learner, and any voter may become the leader, so every voter's metrics are required.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at the member's client URL, but needs the metrics to promote a learner safely. Serve that URL over plain HTTP and without --listen-client-http-urls";
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at the member's client URL, but needs the metrics to promote a learner safely. Serve that URL without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
@@ -32,7 +33,8 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
         return Some(Plan::wait(earlier));
     }
     let found = host.found.as_ref().map_err(Clone::clone);
-    let checked = found.and_then(|it| rejection_reason(desired, it).map_or(Ok(it), Err));
+    let checked =
+        found.and_then(|it| rejection_reason(desired, &host.endpoints, it).map_or(Ok(it), Err));
     Some(Plan::wait(match checked {
         Ok(it) => Waiting::Joining { cluster: it.id, others: comma_separated_names(&it.members) },
         Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
@@ -47,16 +49,13 @@ fn member_name_or_id(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
-fn rejection_reason(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
-    if host.authenticates {
-        let why = "authentication is enabled there, and the new members have no credentials. Run \
-                   `etcdctl auth disable`, and enable it again once the external members have left";
-        return Some(why.to_owned());
-    }
-    if !desired.allows_plaintext() {
-        let why = "its clients connect without TLS, which the new members would reject: set \
-             spec.tls.mode to Preferred until all clients use TLS";
-        return Some(why.to_owned());
+fn rejection_reason(
+    desired: &Desired,
+    endpoints: &[String],
+    host: &JoinTargetCluster,
+) -> Option<String> {
+    if let Some(why) = client_access_problem(desired, endpoints, host) {
+        return Some(why);
     }
     let EtcdVersion { major, minor, patch } = desired.version;
     if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
@@ -79,12 +78,6 @@ fn member_join_blocker(
     member: &Member,
 ) -> Option<String> {
     let identity = &desired.identity;
-    if let Some(url) = member.peer_urls.iter().find(|url| url.starts_with("https://")) {
-        return Some(format!(
-            "has a peer URL that uses TLS ({url}), which is not supported for joining. Restore a \
-             snapshot of the cluster instead"
-        ));
-    }
     let leave = format!("`etcdctl member remove {:x}`", member.id);
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
@@ -132,6 +125,7 @@ fn member_join_blocker(
         ));
     }
     version_join_blocker(desired, &report.version)
+        .or_else(|| peer_access_problem(desired, host, member))
 }
 
 fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {

@@ -2,6 +2,7 @@
 
 pub(super) mod adopt_volumes;
 pub(super) mod join;
+mod join_security;
 pub(super) mod seed;
 
 use std::collections::BTreeMap;

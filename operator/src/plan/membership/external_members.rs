@@ -6,7 +6,7 @@
 
 use super::{
     external_removal::{removal_command, voter_removal_approval},
-    steps,
+    removal_backup, steps,
 };
 use crate::{
     cluster::identity::ClusterIdentity,
@@ -58,6 +58,9 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         let why = format!("{reason}; the removal of {name} waits for this member to be healthy");
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
+    }
+    if let Some(waiting) = removal_backup::wait_for_backup(cluster).filter(|_| is_healthy) {
+        return RuleOutcome::Wait(waiting);
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
         let step = format!("remove {name}");

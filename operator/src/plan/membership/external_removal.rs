@@ -3,7 +3,7 @@
 use crate::{
     cluster::identity::{ClusterIdentity, REMOVE_MEMBERS_ANNOTATION},
     etcd::Member,
-    observe::Observed,
+    observe::{Observed, WITHOUT_BACKUP_SUFFIX},
     plan::{Approval, Cluster, Waiting},
 };
 
@@ -20,6 +20,14 @@ fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> App
     approval_to_remove_ids(&cluster.desired.identity, ids)
 }
 
+/// Returns the current approval, extended to waive the backup before the removal.
+pub(super) fn approval_without_backup(cluster: &Cluster<'_>) -> Approval {
+    let ids = cluster.observed.others.dismissed.iter().map(|id| format!("{id:x}"));
+    let mut approval = approval_to_remove_ids(&cluster.desired.identity, ids);
+    approval.value += WITHOUT_BACKUP_SUFFIX;
+    approval
+}
+
 pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> String {
     approval_to_remove_members(cluster, members).kubectl_command(&cluster.desired.identity)
 }
@@ -32,6 +40,10 @@ pub(in crate::plan) fn suggested_removal_approval(
     match waiting {
         Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } => {
             Some(approval_to_remove_members(cluster, &cluster.others))
+        }
+        // Offered only once a backup has failed, so that approving twice does not waive a backup that would succeed.
+        Waiting::BackupBeforeRemoval { trouble: Some(_), .. } => {
+            Some(approval_without_backup(cluster))
         }
         Waiting::VoterUnhealthy { member, .. } => {
             let external =

@@ -7,6 +7,7 @@ pub(super) mod external_members;
 pub(super) mod external_removal;
 pub(super) mod grow;
 pub(super) mod peer_urls;
+pub(super) mod removal_backup;
 pub(super) mod replace;
 pub(super) mod shrink;
 pub(super) mod steps;

@@ -4,8 +4,9 @@
 use jiff::Timestamp;
 
 use crate::tls::{
-    CertKeyPair, ClusterCas, ExternalCertificate, RotatingCa, TlsError,
+    CertKeyPair, ClusterCas, ExternalCertificate, JoinedCas, RotatingCa, TlsError,
     authority::CertificateSubject,
+    join::{extend_without_duplicates, with_intermediate},
 };
 
 /// Inputs that determine which certificates a cluster should have.
@@ -15,6 +16,8 @@ pub struct DesiredCertificates<'a> {
     pub signers: &'a ClusterCas,
     /// The user-supplied server certificate, if one is configured.
     pub own: Option<&'a ExternalCertificate>,
+    /// The CAs of a joined cluster that members need.
+    pub joined: Option<&'a JoinedCas>,
     /// DNS names and IP addresses that clients use to reach members.
     pub names: &'a [String],
     /// DNS names that members use to reach each other.
@@ -37,7 +40,7 @@ pub enum ExternalCaPolicy {
 }
 
 /// Returns the certificates of the current and the next CA.
-pub(super) fn ca_certificates(signers: &RotatingCa) -> Vec<String> {
+fn ca_certificates(signers: &RotatingCa) -> Vec<String> {
     let RotatingCa { current, next } = signers;
     vec![current.certificate.clone(), next.certificate.clone()]
 }
@@ -62,7 +65,26 @@ impl DesiredCertificates<'_> {
         &self,
         subject: &CertificateSubject<'_>,
     ) -> Result<CertKeyPair, TlsError> {
-        self.signers.peers.issue(subject, self.now)
+        match self.joined_peer_signer() {
+            Some(signer) => Ok(with_intermediate(signer.issue(subject, self.now)?, signer)),
+            None => self.signers.peers.issue(subject, self.now),
+        }
+    }
+
+    fn joined_peer_signer(&self) -> Option<&CertKeyPair> {
+        self.joined?.peer_signer.as_ref()
+    }
+
+    /// Returns the CA that signs peer certificates.
+    pub(super) fn peer_signer(&self) -> &CertKeyPair {
+        self.joined_peer_signer().unwrap_or(&self.signers.peers.current)
+    }
+
+    /// Returns the CAs that members must trust to verify peer certificates.
+    pub(super) fn cas_for_verifying_peers(&self) -> Vec<String> {
+        let mut all = ca_certificates(&self.signers.peers);
+        extend_without_duplicates(&mut all, self.joined.map_or(&[], |it| &it.peers));
+        all
     }
 
     /// Returns the CAs that clients must trust to verify the server certificate.
@@ -77,6 +99,8 @@ impl DesiredCertificates<'_> {
     pub(super) fn cas_for_verifying_clients(&self, policy: ExternalCaPolicy) -> Vec<String> {
         let own = self.own.iter().filter(|_| policy == ExternalCaPolicy::Accepted);
         let own = own.flat_map(|own| own.authorities.clone());
-        ca_certificates(&self.signers.clients).into_iter().chain(own).collect()
+        let mut all = ca_certificates(&self.signers.clients).into_iter().chain(own).collect();
+        extend_without_duplicates(&mut all, self.joined.map_or(&[], |it| &it.clients));
+        all
     }
 }

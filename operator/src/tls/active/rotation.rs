@@ -6,9 +6,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy, desired::ca_certificates};
+use super::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
 use crate::tls::{
-    CertKeyPair, ClusterCas, RotatingCa, TlsError,
+    CertKeyPair, ClusterCas, TlsError,
     authority::{CertificateSubject, LEAF_RENEW_BEFORE},
     certificate::{expiry_time, is_chain_signed_by, subject_alt_names},
 };
@@ -46,7 +46,7 @@ impl ActiveCertificates {
             accepted: desired.cas_for_verifying_clients(policy),
             peer: desired.issue_peer_certificate(&Server(desired.peer_names))?,
             peer_client: desired.issue_peer_certificate(&Client(PEER_COMMON_NAME))?,
-            peers_accepted: ca_certificates(&desired.signers.peers),
+            peers_accepted: desired.cas_for_verifying_peers(),
         })
     }
 
@@ -89,7 +89,7 @@ impl ActiveCertificates {
         let presented = [&next.peer, &next.peer_client];
         let is_kept = peers.was_recently_rotated(desired.now)?;
         let peers_accepted =
-            merge(&self.peers_accepted, ca_certificates(peers), &presented, is_kept);
+            merge(&self.peers_accepted, desired.cas_for_verifying_peers(), &presented, is_kept);
         let next = Self { authorities, accepted, peers_accepted, ..next };
         let changed = if next == *self { self.changed } else { desired.now };
         Ok(Self { changed, ..next })
@@ -113,9 +113,8 @@ impl ActiveCertificates {
         &self,
         desired: &DesiredCertificates<'_>,
     ) -> Result<Self, TlsError> {
-        let ClusterCas { clients, peers } = desired.signers;
-        let must_change = |pair: &CertKeyPair, signers: &RotatingCa, accepted: &[String]| {
-            let signer = &signers.current;
+        let (clients, peers) = (&desired.signers.clients.current, desired.peer_signer());
+        let must_change = |pair: &CertKeyPair, signer: &CertKeyPair, accepted: &[String]| {
             let is_accepted = desired.members_know && accepted.contains(&signer.certificate);
             // A renewal by the same CA needs no new trust, so it does not wait for restarts.
             let is_renewal = is_chain_signed_by(&pair.certificate, &signer.certificate);

@@ -29,6 +29,7 @@ fn desired_certificates<'a>(
         signers,
         own: None,
         names,
+        joined: None,
         peer_names: names,
         members_know,
         members_show: true,

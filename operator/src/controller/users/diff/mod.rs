@@ -8,16 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::compat::controller_users_diff::*;
 use crate::{
     api::{Access, EtcdUser, EtcdUserSpec, KeyPermission, version::EtcdVersion},
-    etcd::{AccessChange, KeyRange, Permissions},
+    etcd::{AccessChange, KeyRange, MANAGED_ROLE_PREFIX, Permissions, SHARED_CLIENT_USER_NAME},
 };
-
-/// Name prefix of the roles that the operator creates. Such a role is deleted when its EtcdUser is gone.
-const ROLE_PREFIX: &str = "etcd-operator/";
 
 /// etcd's superuser. The operator connects as this user.
 const ROOT_USER: &str = "root";
-/// Common name of the client certificate that all applications share.
-const SHARED_CLIENT_USER_NAME: &str = "client";
 
 /// The users and roles that currently exist in etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,12 +36,12 @@ pub struct AuthChanges {
 /// Returns the user that an operator-managed role belongs to, or `None` for any other role.
 #[must_use]
 pub fn user_of_role(role: &str) -> Option<&str> {
-    role.strip_prefix(ROLE_PREFIX)
+    role.strip_prefix(MANAGED_ROLE_PREFIX)
 }
 
 #[must_use]
 pub fn role_name(user: &str) -> String {
-    [ROLE_PREFIX, user].concat()
+    [MANAGED_ROLE_PREFIX, user].concat()
 }
 
 /// Returns the permissions that an EtcdUser grants, merging entries for the same keys.

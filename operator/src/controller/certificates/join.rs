@@ -1,0 +1,115 @@
+//! Decides which credentials and CAs of a joined cluster are in use.
+//!
+//! Invariants: once the join has begun, a missing or defective join Secret changes nothing. Keys and passwords are kept
+//! only while external members exist.
+
+use k8s_openapi::api::core::v1::Secret;
+
+use super::{CertificateError, CertificateReconciler};
+use crate::{
+    api::EtcdCluster,
+    k8s::lookup::find_by_name,
+    resources::join_secret::read_join_secret,
+    tls::{ActiveCertificates, JoinCredentials, JoinedCas},
+};
+
+pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set it \
+     to {}, or to {mode: Preferred} if clients connect without TLS";
+
+/// The parts of an EtcdCluster that determine how its join Secret is used.
+#[derive(Clone, Copy, Hash)]
+pub(super) struct JoinSettings<'a> {
+    /// The name in `spec.bootstrap.join.secretRef`.
+    pub(super) secret: Option<&'a str>,
+    pub(super) is_bootstrapped: bool,
+    is_guest: bool,
+    has_external_members: bool,
+    /// The value of `spec.tls.trustJoinedCAForClients`.
+    trusts_clients: Option<bool>,
+}
+
+impl<'a> JoinSettings<'a> {
+    pub(super) fn new(cluster: &'a EtcdCluster, has_others: bool) -> Self {
+        let is_guest = cluster.status.as_ref().is_some_and(|it| it.guest);
+        Self {
+            secret: cluster.join_secret_name(),
+            is_bootstrapped: cluster.is_bootstrapped(),
+            is_guest,
+            has_external_members: has_others || is_guest,
+            trusts_clients: cluster.spec.tls.as_ref().and_then(|it| it.trust_joined_ca_for_clients),
+        }
+    }
+
+    /// Whether the operator must poll the join Secret, which it does not watch.
+    pub(super) fn is_secret_in_use(&self) -> bool {
+        self.secret.is_some() && self.has_external_members
+    }
+
+    /// Returns the CAs in `credentials` that members should use.
+    pub(super) fn cas_in_use(&self, credentials: &JoinCredentials) -> JoinedCas {
+        let mut cas = credentials.cas.clone();
+        if self.trusts_clients == Some(false) {
+            cas.clients.clear();
+        }
+        cas
+    }
+
+    /// Returns a reminder while members accept the joined cluster's client certificates and the user has not chosen so.
+    pub(super) fn client_ca_advice(&self, credentials: &JoinCredentials) -> Option<String> {
+        let names = credentials.client_ca_names().join(" or ");
+        (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
+            format!(
+                "any certificate signed by {names}, the CA of the joined cluster, is accepted as a \
+                 client certificate; set spec.tls.trustJoinedCAForClients to false once clients \
+                 have new certificates, or to true to keep this"
+            )
+        })
+    }
+}
+
+impl CertificateReconciler<'_> {
+    /// Returns the credentials that replace the stored `copy`, and the reason why the join cannot begin, if there is one.
+    pub(super) async fn next_join_credentials(
+        &self,
+        copy: &JoinCredentials,
+        before: Option<&ActiveCertificates>,
+    ) -> Result<(JoinCredentials, Option<String>), CertificateError> {
+        let join = self.join;
+        let provided = match join.secret.filter(|_| join.has_external_members || before.is_none()) {
+            Some(name) => Some(self.read_provided_credentials(name).await?),
+            None => None,
+        };
+        let (next, problem) = match provided {
+            Some(Ok(provided)) if !join.is_bootstrapped => (provided, None),
+            // The TLS Secret was deleted, and the copy with it.
+            Some(Ok(provided)) if before.is_none() => match join.is_guest {
+                true => (provided, None),
+                false => (provided.without_secrets(&[]).updated_from(provided), None),
+            },
+            Some(Ok(provided)) => (copy.updated_from(provided), None),
+            Some(Err(why)) => (copy.clone(), Some(why).filter(|_| !join.is_bootstrapped)),
+            // The user has withdrawn the Secret before any member used it.
+            None if !join.is_bootstrapped && self.accepted.is_empty() => Default::default(),
+            None => (copy.clone(), None),
+        };
+        if join.is_bootstrapped && !join.has_external_members {
+            let trusted = before.map(|it| it.peers_accepted.as_slice()).unwrap_or_default();
+            return Ok((next.without_secrets(trusted), None));
+        }
+        Ok((next, problem))
+    }
+
+    /// Reads and validates the join Secret. The inner error says why it is unusable.
+    async fn read_provided_credentials(
+        &self,
+        name: &str,
+    ) -> Result<Result<JoinCredentials, String>, CertificateError> {
+        Ok(match find_by_name(&self.namespaced_api::<Secret>(), name).await? {
+            Some(secret) => read_join_secret(&secret).map_err(|why| format!("Secret {name} {why}")),
+            None => Err(format!(
+                "Secret {name} does not exist: create it in this namespace, or correct \
+                 spec.bootstrap.join.secretRef"
+            )),
+        })
+    }
+}

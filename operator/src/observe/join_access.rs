@@ -1,0 +1,152 @@
+//! Checks, by reading only, that the operator and the new members will be admitted to a cluster that is to be joined.
+//!
+//! Invariants: these checks run only after the join is permitted, because they dial peer URLs and list users.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use tokio::time::timeout;
+
+use super::{
+    ConnectionPool, JoinTargetCluster, Observed, connections::parse_endpoint,
+    status_request::STATUS_TIMEOUT,
+};
+use crate::{
+    api::{JoinStatus, MAX_USERS_PER_CLUSTER},
+    backend::{Dial, http_get::HttpGetError},
+    error::error_chain_to_string,
+    etcd::{EtcdCallError, MANAGED_ROLE_PREFIX, Member, SHARED_CLIENT_USER_NAME},
+    k8s::lookup::is_possible_name,
+    tls::TlsClient,
+};
+
+/// The results of the checks of a join target's authentication and peer TLS.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JoinTargetAccess {
+    /// Whether authentication is enabled and the operator's credentials have the `root` role.
+    pub is_root: bool,
+    /// The etcd users that an operator created there for EtcdUsers.
+    pub managed_users: Vec<String>,
+    /// Whether the join Secret has `peer-ca.key`.
+    pub has_peer_ca_key: bool,
+    /// The members that a new member could not connect to over TLS, by ID.
+    pub peer_problems: BTreeMap<u64, PeerTlsProblem>,
+}
+
+/// Why a TLS connection to a peer URL failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerTlsProblem {
+    /// The member's certificate fails verification, for the given reason.
+    Untrusted(String),
+    /// The member rejects the new members' certificate.
+    Rejected,
+    /// The connection failed for the given reason, which leaves both certificates unchecked.
+    Unreachable(String),
+}
+
+/// Checks the access to `target`.
+///
+/// # Errors
+/// Returns a message for the user if no member says whether the credentials have the `root` role.
+pub(super) async fn check_access(
+    target: &JoinTargetCluster,
+    endpoints: &[String],
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Result<JoinTargetAccess, String> {
+    let external = connections.external_access();
+    let mut access =
+        JoinTargetAccess { has_peer_ca_key: external.has_peer_signer, ..Default::default() };
+    if target.authenticates
+        && let Some(roles) = list_roles_as_root(endpoints, dial, connections).await?
+    {
+        let users = roles.iter().filter_map(|it| it.strip_prefix(MANAGED_ROLE_PREFIX));
+        let users = users.filter(|it| *it != SHARED_CLIENT_USER_NAME && is_possible_name(it));
+        access.managed_users = users.take(MAX_USERS_PER_CLUSTER).map(str::to_owned).collect();
+        access.is_root = true;
+    }
+    if let Some(tls) = &external.peer_tls {
+        let probe =
+            async |it: &Member| Some((it.id, probe_peer(it, tls, dial, connections).await?));
+        let problems = join_all(target.members.iter().map(probe)).await;
+        access.peer_problems = problems.into_iter().flatten().collect();
+    }
+    Ok(access)
+}
+
+/// Lists etcd's roles. Returns `None` if etcd denies that, as it does to every user without the `root` role.
+async fn list_roles_as_root(
+    endpoints: &[String],
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Result<Option<Vec<String>>, String> {
+    let mut why = String::new();
+    for url in endpoints {
+        why = match connections.connect_to_url(dial, url).await {
+            Ok(client) => match client.list_roles().await {
+                Ok(roles) => return Ok(Some(roles)),
+                Err(EtcdCallError::WantsLogin | EtcdCallError::Refused { .. }) => return Ok(None),
+                Err(failed) => format!("{url}: {}", error_chain_to_string(&failed)),
+            },
+            Err(why) => format!("{url}: {why}"),
+        };
+    }
+    Err(why)
+}
+
+/// Requests `/version` at a member's TLS peer URL, as a new member does when it starts. `None` if that succeeds.
+async fn probe_peer(
+    member: &Member,
+    tls: &TlsClient,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) -> Option<PeerTlsProblem> {
+    let mut urls = member.peer_urls.iter().filter_map(|url| parse_endpoint(url).ok());
+    let (_, host, port) = urls.find(|(is_secure, ..)| *is_secure)?;
+    let tls = match tls.for_host(&host) {
+        Ok(tls) => tls.for_http1(),
+        Err(failed) => return Some(PeerTlsProblem::Untrusted(failed.to_string())),
+    };
+    let mut problem = None;
+    for name in connections.host_candidates(&host) {
+        let answer = timeout(STATUS_TIMEOUT, dial.page_over_tls(&name, port, "/version", &tls));
+        match answer.await.unwrap_or(Err(HttpGetError::Silent)) {
+            Ok(_) => return None,
+            Err(failed) if matches!(problem, None | Some(PeerTlsProblem::Unreachable(_))) => {
+                problem = Some(classify_peer_failure(&failed));
+            }
+            Err(_) => {}
+        }
+    }
+    problem
+}
+
+fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
+    let handshake = match failed {
+        HttpGetError::Connect(error) => error.get_ref().and_then(|it| it.downcast_ref()),
+        // In TLS 1.3, the server rejects a client certificate only after the client has finished the handshake.
+        HttpGetError::Http { .. } => return PeerTlsProblem::Rejected,
+        _ => None,
+    };
+    match handshake {
+        Some(rustls::Error::AlertReceived(_)) => PeerTlsProblem::Rejected,
+        Some(error @ rustls::Error::InvalidCertificate(_)) => {
+            PeerTlsProblem::Untrusted(error.to_string())
+        }
+        _ => PeerTlsProblem::Unreachable(error_chain_to_string(failed)),
+    }
+}
+
+/// Clears the record of the joined cluster's authentication from `observed` if the user has disabled authentication.
+pub(super) async fn forget_disabled_authentication(
+    observed: &mut Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) {
+    let Some((pod, _)) = observed.responding_voters().into_iter().next() else { return };
+    let Ok(member) = connections.connect_to_pod(dial, pod).await else { return };
+    if matches!(member.is_auth_enabled().await, Ok(false)) {
+        let removal_approved_at = observed.status.join.removal_approved_at.take();
+        observed.status.join = JoinStatus { removal_approved_at, ..JoinStatus::default() };
+    }
+}

@@ -1,0 +1,79 @@
+//! The preconditions of a join that concern TLS and authentication. Each returns a reason that says what to write.
+
+use crate::{
+    etcd::Member,
+    observe::{JoinTargetCluster, PeerTlsProblem},
+    validate::Desired,
+};
+
+/// Returns why the operator or the existing clients would be locked out.
+pub(super) fn client_access_problem(
+    desired: &Desired,
+    endpoints: &[String],
+    host: &JoinTargetCluster,
+) -> Option<String> {
+    let has_certificates = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
+    let is_plaintext = endpoints.iter().any(|url| !url.trim().starts_with("https://"));
+    let why = if host.authenticates && !host.access.is_root {
+        "authentication is enabled there, and the operator has no credentials with the root role. \
+         Set spec.bootstrap.join.secretRef to a Secret with the username and password, or the \
+         client certificate, of such a user. Alternatively, run `etcdctl auth disable`"
+    } else if host.authenticates && !has_certificates {
+        "authentication is enabled there, and the operator logs in to the new members with a \
+         certificate: set spec.tls.clientCertificates to true"
+    } else if is_plaintext && !desired.allows_plaintext() {
+        "its clients connect without TLS, which the new members would reject: set spec.tls.mode to \
+         Preferred until all clients use TLS"
+    } else {
+        return None;
+    };
+    Some(why.to_owned())
+}
+
+/// Returns why a new member could not connect to `member`, worded to follow "member NAME".
+pub(super) fn peer_access_problem(
+    desired: &Desired,
+    host: &JoinTargetCluster,
+    member: &Member,
+) -> Option<String> {
+    let identity = &desired.identity;
+    let mut urls = member.peer_urls.iter();
+    match urls.find(|url| url.starts_with("https://") != identity.secure_peers) {
+        Some(url) if identity.secure_peers => {
+            return Some(format!(
+                "has a peer URL without TLS ({url}), but the join Secret has peer-ca.crt. Remove \
+                 peer-ca.crt and peer-ca.key from it, or switch all members' peer URLs to TLS"
+            ));
+        }
+        Some(url) => {
+            return Some(format!(
+                "has a peer URL that uses TLS ({url}). Set spec.bootstrap.join.secretRef to a \
+                 Secret with the members' peer CA as peer-ca.crt and, if you can, its key as \
+                 peer-ca.key"
+            ));
+        }
+        None => {}
+    }
+    let url = member.peer_urls.join(", ");
+    Some(match host.access.peer_problems.get(&member.id)? {
+        PeerTlsProblem::Untrusted(why) => format!(
+            "presents a certificate at {url} that the new members would reject ({why}). Put its CA \
+             into peer-ca.crt of the join Secret, and check that it is valid for that host"
+        ),
+        PeerTlsProblem::Rejected if host.access.has_peer_ca_key => format!(
+            "rejects a peer certificate signed with peer-ca.key at {url}. Give the join Secret the \
+             CA from the member's --peer-trusted-ca-file, and run the member without \
+             --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
+        ),
+        PeerTlsProblem::Rejected => format!(
+            "rejects the new members' peer certificate at {url}. Either add peer-ca.key to the \
+             join Secret, or append peer.crt of Secret {} to every member's \
+             --peer-trusted-ca-file and restart the members one at a time",
+            identity.ca_secret_name()
+        ),
+        PeerTlsProblem::Unreachable(why) => format!(
+            "does not answer the operator at {url} ({why}), so the peer certificates cannot be \
+             checked. Let the operator connect to that port"
+        ),
+    })
+}

@@ -1,0 +1,57 @@
+//! Holds back the removal of a joined cluster's original members until a backup is complete.
+//!
+//! Invariants: the backup is named after the time at which the operator saw the approval, and is created only after the
+//! status has recorded that time. A backup from before the approval therefore never counts.
+
+use super::external_removal;
+use crate::{
+    observe::Observed,
+    plan::{BackupReason, Cluster, Task, Waiting},
+    validate::Desired,
+};
+
+/// Whether the removal that the user has approved needs a backup at all.
+fn needs_backup(desired: &Desired, observed: &Observed) -> bool {
+    let is_joining = observed.status.guest && desired.size > 0;
+    is_joining && observed.backups.is_some() && !observed.others.skips_backup
+}
+
+/// Whether the `remove-members` annotation names a current member, and its removal needs a backup.
+pub(crate) fn is_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
+    let mut external = observed.recorded_external_members(&desired.identity);
+    needs_backup(desired, observed) && external.any(|it| observed.others.is_removal_approved(it))
+}
+
+fn backup_name(desired: &Desired, observed: &Observed) -> Option<String> {
+    let time = observed.status.join.removal_approved_at.as_ref()?.0;
+    Some(format!("{}-joined-{}", desired.identity.name, time.strftime("%Y%m%d-%H%M%S")))
+}
+
+/// Returns whether the backup is complete, or `None` if its EtcdBackup has not been seen.
+fn is_backup_complete(observed: &Observed, name: &str) -> Option<bool> {
+    observed.backups.as_ref()?.latest.as_ref()?.before_removal.get(name).copied()
+}
+
+pub(in crate::plan) fn backup_task(desired: &Desired, observed: &Observed) -> Option<Task> {
+    let name =
+        backup_name(desired, observed).filter(|_| is_removal_backup_due(desired, observed))?;
+    let is_missing = is_backup_complete(observed, &name).is_none();
+    is_missing.then_some(Task::BackUp { name, why: BackupReason::Removal })
+}
+
+/// Returns a reason to wait if a healthy external member must not be removed yet.
+pub(super) fn wait_for_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (desired, observed) = (cluster.desired, cluster.observed);
+    let backup = backup_name(desired, observed);
+    let is_complete = backup.as_ref().and_then(|name| is_backup_complete(observed, name));
+    if !needs_backup(desired, observed) || is_complete == Some(true) {
+        return None;
+    }
+    let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());
+    Some(Waiting::BackupBeforeRemoval {
+        backup,
+        trouble: latest.and_then(|it| Some(it.failing.as_ref()?.1.clone())),
+        command: external_removal::approval_without_backup(cluster)
+            .kubectl_command(&desired.identity),
+    })
+}

@@ -1,0 +1,53 @@
+//! Keeps a copy of the join Secret in the cluster's own TLS Secret, so that the user may delete the original at any time.
+//! Member pods mount none of these keys.
+
+use k8s_openapi::{ByteString, api::core::v1::Secret};
+use serde_json::{Value, json};
+
+use super::tls::{read_key_pair, secret_bytes, secret_text};
+use crate::tls::{InvalidJoinSecret, JoinCredentials, JoinedCas, PasswordLogin, split_pem_bundle};
+
+/// Reads the Secret that `spec.bootstrap.join.secretRef` names.
+pub(crate) fn read_join_secret(secret: &Secret) -> Result<JoinCredentials, InvalidJoinSecret> {
+    JoinCredentials::parse(|key| secret_bytes(secret, key))
+}
+
+/// Reads the copy from the cluster's TLS Secret. It is empty if the cluster has not joined with a Secret.
+pub(crate) fn read_copy(secret: &Secret) -> JoinCredentials {
+    let bundle = |key| split_pem_bundle(&secret_text(secret, key).unwrap_or_default());
+    let login = secret_text(secret, "join-username").zip(secret_text(secret, "join-password"));
+    JoinCredentials {
+        server_cas: bundle("join-ca.crt"),
+        client: read_key_pair(secret, "join-client"),
+        login: login.map(|(username, password)| PasswordLogin { username, password }),
+        cas: JoinedCas {
+            clients: bundle("join-client-ca.crt"),
+            peers: bundle("join-peer-ca.crt"),
+            peer_signer: read_key_pair(secret, "join-signer"),
+        },
+        former_peer_cas: bundle("join-former-peer-ca.crt"),
+    }
+}
+
+/// Adds `copy` to the `rendered` TLS Secret, which is created, or merged into `live`. A null deletes a key of `live`.
+pub(crate) fn add_copy(rendered: &mut Value, copy: &JoinCredentials, live: Option<&Secret>) {
+    let bundle = |all: &[String]| (!all.is_empty()).then(|| all.concat());
+    let (client, signer) = (copy.client.as_ref(), copy.cas.peer_signer.as_ref());
+    let values = [
+        ("join-ca.crt", bundle(&copy.server_cas)),
+        ("join-client.crt", client.map(|it| it.certificate.clone())),
+        ("join-client.key", client.map(|it| it.key.clone())),
+        ("join-username", copy.login.as_ref().map(|it| it.username.clone())),
+        ("join-password", copy.login.as_ref().map(|it| it.password.clone())),
+        ("join-client-ca.crt", bundle(&copy.cas.clients)),
+        ("join-peer-ca.crt", bundle(&copy.cas.peers)),
+        ("join-signer.crt", signer.map(|it| it.certificate.clone())),
+        ("join-signer.key", signer.map(|it| it.key.clone())),
+        ("join-former-peer-ca.crt", bundle(&copy.former_peer_cas)),
+    ];
+    for (key, value) in values {
+        if value.is_some() || live.is_some_and(|it| secret_bytes(it, key).is_some()) {
+            rendered["data"][key] = json!(value.map(|it| ByteString(it.into_bytes())));
+        }
+    }
+}

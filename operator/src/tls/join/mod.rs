@@ -1,0 +1,226 @@
+//! The credentials and CAs of an etcd cluster that this cluster joins (`spec.bootstrap.join.secretRef`).
+//!
+//! Invariants: no error message and no `Debug` output contains a value from the Secret.
+
+use std::fmt;
+
+use sha1::{Digest, Sha1};
+
+use super::{
+    ActiveCertificates, CertKeyPair, TlsClient, TlsError,
+    certificate::{inspect_leaf, is_chain_signed_by},
+    hex, read_bundle,
+};
+
+/// The name and password of an etcd user.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PasswordLogin {
+    pub username: String,
+    pub password: String,
+}
+
+impl fmt::Debug for PasswordLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PasswordLogin").finish_non_exhaustive()
+    }
+}
+
+/// The CAs of a joined cluster that this cluster's members use besides their own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JoinedCas {
+    /// The CAs of the joined cluster's client certificates.
+    pub clients: Vec<String>,
+    /// The CAs of the external members' peer certificates.
+    pub peers: Vec<String>,
+    /// The CA among `peers` that signs the members' peer certificates, if the user has handed over its key.
+    pub peer_signer: Option<CertKeyPair>,
+}
+
+/// The validated contents of the join Secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct JoinCredentials {
+    /// The CAs of the external members' server certificates.
+    pub(crate) server_cas: Vec<String>,
+    pub(crate) client: Option<CertKeyPair>,
+    pub(crate) login: Option<PasswordLogin>,
+    pub(crate) cas: JoinedCas,
+    /// Peer CAs of external members that have left. Members trust them until the CA rotation has finished.
+    pub(crate) former_peer_cas: Vec<String>,
+}
+
+/// A defect of the join Secret. The message reads well after "Secret NAME".
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum InvalidJoinSecret {
+    #[error(
+        "has none of the keys that the operator reads: add ca.crt, tls.crt and tls.key of a \
+         client, or username and password"
+    )]
+    Empty,
+    #[error("has {has} but no {lacks}: add {lacks}")]
+    Incomplete { has: &'static str, lacks: &'static str },
+    #[error("has a {0} that is not a PEM certificate bundle")]
+    NotABundle(&'static str),
+    #[error(
+        "has a {key} that does not belong to {certificate}, or is encrypted, or has an unsupported \
+         type: use RSA with 2048 bits or more, ECDSA with P-256 or P-384, or Ed25519"
+    )]
+    KeyMismatch { key: &'static str, certificate: &'static str },
+}
+
+impl JoinCredentials {
+    /// Validates the join Secret, whose values `value` returns by key.
+    pub(crate) fn parse<'a>(
+        value: impl Fn(&str) -> Option<&'a [u8]>,
+    ) -> Result<Self, InvalidJoinSecret> {
+        let text = |key: &str| {
+            let text = String::from_utf8_lossy(value(key)?).into_owned();
+            (!text.trim().is_empty()).then_some(text)
+        };
+        let needs = [
+            ("tls.crt", "tls.key"),
+            ("tls.key", "tls.crt"),
+            ("tls.crt", "ca.crt"),
+            ("username", "password"),
+            ("password", "username"),
+            ("peer-ca.key", "peer-ca.crt"),
+        ];
+        let mut needs = needs.into_iter();
+        if let Some((has, lacks)) = needs.find(|(a, b)| text(a).is_some() && text(b).is_none()) {
+            return Err(InvalidJoinSecret::Incomplete { has, lacks });
+        }
+        let bundle = |key: &'static str| {
+            let entries = read_bundle(value(key).unwrap_or_default());
+            let entries = entries.map_err(|_| InvalidJoinSecret::NotABundle(key))?;
+            let all: Vec<String> = entries.into_iter().map(|it| it.pem).collect();
+            let is_valid = all.iter().all(|it| inspect_leaf(it, |_| ()).is_ok());
+            is_valid.then_some(all).ok_or(InvalidJoinSecret::NotABundle(key))
+        };
+        let (server_cas, peers) = (bundle("ca.crt")?, bundle("peer-ca.crt")?);
+        let chain = [bundle("tls.crt")?.concat()];
+        let client = text("tls.key").map(|key| find_pair(&chain, &key, "tls.key", "tls.crt"));
+        let signer =
+            text("peer-ca.key").map(|key| find_pair(&peers, &key, "peer-ca.key", "peer-ca.crt"));
+        let (client, peer_signer) = (client.transpose()?, signer.transpose()?);
+        // A CA that only signs server certificates must not gain the power to admit clients.
+        let signs_client = |ca: &&String| client.as_ref().is_some_and(|it| it.is_signed_by(ca));
+        let clients = server_cas.iter().filter(signs_client).cloned().collect();
+        // `kubectl create secret --from-file` keeps the file's last line break.
+        let line = |key| text(key).map(|it| it.trim_end_matches(['\r', '\n']).to_owned());
+        let login = line("username").zip(line("password"));
+        let login = login.map(|(username, password)| PasswordLogin { username, password });
+        let cas = JoinedCas { clients, peers, peer_signer };
+        let parsed = Self { server_cas, client, login, cas, former_peer_cas: Vec::new() };
+        if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
+    }
+
+    /// Returns what members still need once the external members have left: no key and no password. `trusted_peers` are
+    /// the peer CAs that members trust now.
+    pub(crate) fn without_secrets(&self, trusted_peers: &[String]) -> Self {
+        let former = self.cas.peers.iter().chain(&self.former_peer_cas);
+        Self {
+            cas: JoinedCas { clients: self.cas.clients.clone(), ..JoinedCas::default() },
+            former_peer_cas: former.filter(|it| trusted_peers.contains(it)).cloned().collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns these credentials after the user has edited the Secret to `edited` while external members exist. The edit
+    /// cannot bring back CAs whose members have left, and cannot withdraw a CA that members or clients depend on.
+    pub(crate) fn updated_from(&self, edited: Self) -> Self {
+        let mut cas = self.cas.clone();
+        if !cas.peers.is_empty() {
+            extend_without_duplicates(&mut cas.clients, &edited.cas.clients);
+            extend_without_duplicates(&mut cas.peers, &edited.cas.peers);
+            cas.peer_signer = edited.cas.peer_signer.clone().or(cas.peer_signer);
+        }
+        Self { cas, former_peer_cas: self.former_peer_cas.clone(), ..edited }
+    }
+
+    /// Whether members with the `active` certificates accept peers of the joined cluster.
+    pub(crate) fn are_peers_trusted_by(&self, active: &ActiveCertificates) -> bool {
+        self.cas
+            .peers
+            .iter()
+            .chain(&self.former_peer_cas)
+            .any(|it| active.peers_accepted.contains(it))
+    }
+
+    /// Returns the subjects of the joined cluster's client CAs, such as `CN=etcd-ca`.
+    pub(crate) fn client_ca_names(&self) -> Vec<String> {
+        let name = |ca: &String| inspect_leaf(ca, |it| it.subject().to_string()).ok();
+        self.cas.clients.iter().filter_map(name).collect()
+    }
+
+    /// Builds the operator's clients for the external members.
+    pub(crate) fn access(&self, active: &ActiveCertificates) -> Result<ExternalAccess, TlsError> {
+        let tls = (!self.server_cas.is_empty())
+            .then(|| TlsClient::for_external_members(&self.server_cas, self.client.as_ref()));
+        let peer_tls = (!self.cas.peers.is_empty()).then(|| {
+            TlsClient::for_external_members(&active.peers_accepted, Some(&active.peer_client))
+        });
+        let login = self.login.iter().flat_map(|it| [&it.username, &it.password]);
+        let parts = self.server_cas.iter().chain(self.client.iter().map(|it| &it.certificate));
+        let parts: Vec<&str> = parts.chain(login).map(String::as_str).collect();
+        Ok(ExternalAccess {
+            tls: tls.transpose()?,
+            peer_tls: peer_tls.transpose()?,
+            login: self.login.clone(),
+            has_peer_signer: self.cas.peer_signer.is_some(),
+            fingerprint: hex::encode(&Sha1::digest(parts.join("\0"))),
+            problem: None,
+        })
+    }
+}
+
+pub(super) fn extend_without_duplicates(all: &mut Vec<String>, more: &[String]) {
+    for item in more {
+        if !all.contains(item) {
+            all.push(item.clone());
+        }
+    }
+}
+
+/// Pairs `key_pem` with the one of `certificates` that it belongs to.
+fn find_pair(
+    certificates: &[String],
+    key_pem: &str,
+    key: &'static str,
+    certificate: &'static str,
+) -> Result<CertKeyPair, InvalidJoinSecret> {
+    let pair = |it: &String| CertKeyPair { certificate: it.clone(), key: key_pem.to_owned() };
+    let found = certificates.iter().map(pair).find(CertKeyPair::is_well_formed);
+    found.ok_or(InvalidJoinSecret::KeyMismatch { key, certificate })
+}
+
+/// Appends `signer` to the chain of `leaf` if it is an intermediate CA, because external members may trust only its root.
+pub(super) fn with_intermediate(mut leaf: CertKeyPair, signer: &CertKeyPair) -> CertKeyPair {
+    if !is_chain_signed_by(&signer.certificate, &signer.certificate) {
+        leaf.certificate += &signer.certificate;
+    }
+    leaf
+}
+
+/// The operator's means to connect to the members of a joined cluster.
+#[derive(Clone, Default)]
+pub struct ExternalAccess {
+    /// The client for their client URLs.
+    pub(crate) tls: Option<TlsClient>,
+    /// A client that connects to their peer URLs as this cluster's members do.
+    pub(crate) peer_tls: Option<TlsClient>,
+    pub(crate) login: Option<PasswordLogin>,
+    /// Whether the joined cluster's CA signs this cluster's peer certificates.
+    pub(crate) has_peer_signer: bool,
+    /// Differs between credentials, so that a pooled connection is never used with other ones.
+    pub(crate) fingerprint: String,
+    /// Why the join Secret cannot be used.
+    pub(crate) problem: Option<String>,
+}
+
+impl fmt::Debug for ExternalAccess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ExternalAccess").field("problem", &self.problem).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests;
