@@ -31,16 +31,31 @@ pub struct MemberDialer {
     world: Arc<dyn World>,
     namespace: String,
     cache: Arc<Mutex<Option<CachedSecret>>>,
+    /// The client certificate to present instead of the one in the Secret.
+    certificate: Arc<Mutex<Option<CertKeyPair>>>,
 }
 
 impl MemberDialer {
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Self {
-        Self { world, namespace: namespace.to_owned(), cache: Arc::default() }
+        Self {
+            world,
+            namespace: namespace.to_owned(),
+            cache: Arc::default(),
+            certificate: Arc::default(),
+        }
     }
 
     /// Clears the cached Secret. Call this when the cluster is replaced by a new one.
     pub fn clear_cache(&self) {
         *self.cache.lock() = None;
+    }
+
+    /// Sets a client certificate that replaces the one in the Secret. The Secret still provides the trusted CAs.
+    pub fn set_certificate(&self, certificate: Option<CertKeyPair>) {
+        let before = std::mem::replace(&mut *self.certificate.lock(), certificate.clone());
+        if before != certificate {
+            self.clear_cache();
+        }
     }
 
     /// Connects to `host:port`, using TLS if `endpoint` names a client Secret.
@@ -83,7 +98,9 @@ impl MemberDialer {
             let bytes = found.data.as_ref().and_then(|data| data.get(key));
             bytes.map_or_else(String::new, |it| String::from_utf8_lossy(&it.0).into_owned())
         };
-        let own = CertKeyPair { certificate: text("tls.crt"), key: text("tls.key") };
+        let own = self.certificate.lock().clone();
+        let own = own
+            .unwrap_or_else(|| CertKeyPair { certificate: text("tls.crt"), key: text("tls.key") });
         let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), name);
         let client = client.map_err(|error| error.to_string())?;
         let (at, secret) = (Instant::now(), secret.to_owned());

@@ -365,6 +365,13 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },
     PlantedBug {
+        name: "forgets-the-joined-ca",
+        story: "joins an external cluster without trusting the CA of its clients, so they are locked \
+             out once the external members have left",
+        calls: &["POST configmaps"],
+        how: Object(|config, _| drop_third_party_client_cas(config)),
+    },
+    PlantedBug {
         name: "restart-is-forgotten",
         story: "treats a pod deletion that timed out as successful, so the old pod keeps running",
         calls: &["DELETE pods"],
@@ -412,6 +419,13 @@ fn require_anti_affinity(set: &mut Value) {
     let term = affinity[kind][0]["podAffinityTerm"].clone();
     if !term.is_null() {
         *affinity = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
+    }
+}
+
+/// Keeps only the first two CAs, which are the cluster's own, in a ConfigMap with the CAs for client certificates.
+fn drop_third_party_client_cas(config: &mut Value) {
+    if let Some(Value::String(bundle)) = config.pointer_mut("/data/ca.crt") {
+        *bundle = bundle.split_inclusive("-----END CERTIFICATE-----\n").take(2).collect();
     }
 }
 

@@ -76,6 +76,12 @@ impl User {
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await
     }
 
+    pub(crate) async fn configure_backup_store(&self, cluster: &Cluster) -> WorldResult {
+        self.ensure_backup_pvc().await?;
+        let store = json!({"volume": {"claimName": BACKUP_PVC_NAME}});
+        self.patch_cluster(&cluster.name, json!({"spec": {"backup": {"store": store}}})).await
+    }
+
     pub(super) async fn patch_cluster(&self, name: &str, patch: Value) -> WorldResult {
         let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
         merge_patch(&clusters, name, &patch).await.context("patch the EtcdCluster")

@@ -8,6 +8,7 @@ use chaos::{
     world::World,
 };
 use etcd_client::Client;
+use operator::tls::CertKeyPair;
 use parking_lot::Mutex;
 use simulator::net::BoxFuture;
 use tokio::time::timeout;
@@ -22,15 +23,25 @@ pub(super) struct EtcdEndpointConnector {
     reported: Mutex<Option<ClientEndpoint>>,
     /// The endpoint of the external members, which clients use as a fallback.
     external: Mutex<Option<ClientEndpoint>>,
+    external_dialer: MemberDialer,
+    /// The user name and password with which clients log in.
+    login: Mutex<Option<(String, String)>>,
 }
 
 /// How long the EtcdCluster's endpoint has to answer a test read. After that, clients use the external members.
 const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Shorter than the timeout of a member query, which needs no quorum, whereas a login does.
+const LOGIN_TIMEOUT: Duration = Duration::from_millis(700);
+
+type DialFuture = BoxFuture<Result<Client, String>>;
+
 impl EtcdEndpointConnector {
     pub(super) fn new(world: Arc<dyn World>, namespace: &str) -> Self {
         Self {
             dialer: MemberDialer::new(Arc::clone(&world), namespace),
+            external_dialer: MemberDialer::new(Arc::clone(&world), namespace),
+            login: Mutex::default(),
             app_dialer: MemberDialer::new(world, namespace),
             reported: Mutex::default(),
             external: Mutex::default(),
@@ -53,6 +64,30 @@ impl EtcdEndpointConnector {
         *self.external.lock() = Some(endpoint);
     }
 
+    /// Makes clients present `certificate` to the EtcdCluster, instead of the one in its client Secret.
+    pub(super) fn set_client_certificate(&self, certificate: Option<CertKeyPair>) {
+        self.dialer.set_certificate(certificate);
+    }
+
+    pub(super) fn set_login(&self, login: (String, String)) {
+        *self.login.lock() = Some(login);
+    }
+
+    pub(super) fn has_login(&self) -> bool {
+        self.login.lock().is_some()
+    }
+
+    /// Logs in on the connection, if clients have a password.
+    fn with_login(&self, dialled: DialFuture) -> DialFuture {
+        let Some(login) = self.login.lock().clone() else { return dialled };
+        Box::pin(async move {
+            let mut client = dialled.await?;
+            // A learner, or a cluster without authentication, rejects the login. Requests show whether that matters.
+            let _ = timeout(LOGIN_TIMEOUT, client.update_user(Some(login))).await;
+            Ok(client)
+        })
+    }
+
     pub(super) fn has_external_endpoint(&self) -> bool {
         self.external.lock().is_some()
     }
@@ -71,16 +106,23 @@ impl EtcdEndpointConnector {
             port: CLIENT_PORT,
             secret: None,
         });
-        self.dialer.dial(&endpoint, address, CLIENT_PORT)
+        self.with_login(self.dialer.dial(&endpoint, address, CLIENT_PORT))
+    }
+
+    pub(super) fn dial_external_member(&self, address: &str) -> DialFuture {
+        let Some(endpoint) = self.external.lock().clone() else { return self.dial_member(address) };
+        self.with_login(self.external_dialer.dial(&endpoint, address, CLIENT_PORT))
     }
 }
 
 impl Connector for EtcdEndpointConnector {
     fn open(&self, _client: u32) -> BoxFuture<Result<Client, String>> {
-        let dial =
-            |endpoint: ClientEndpoint| self.dialer.dial(&endpoint, &endpoint.host, endpoint.port);
+        let dial = |dialer: &MemberDialer, endpoint: ClientEndpoint| {
+            self.with_login(dialer.dial(&endpoint, &endpoint.host, endpoint.port))
+        };
         let (reported, external) = (self.reported.lock().clone(), self.external.lock().clone());
-        match (reported.map(dial), external.map(dial)) {
+        let reported = reported.map(|it| dial(&self.dialer, it));
+        match (reported, external.map(|it| dial(&self.external_dialer, it))) {
             (Some(dialled), None) | (None, Some(dialled)) => dialled,
             (Some(first), Some(second)) => Box::pin(async move {
                 match client_if_serving(first).await {

@@ -45,6 +45,8 @@ impl std::fmt::Display for WriteOutcome {
 
 impl User {
     pub(crate) async fn create_etcd_user(&self, cluster: &Cluster) -> WorldResult {
+        // With authentication enabled, a certificate from a joined cluster's CA would name an unknown user.
+        self.endpoint.set_client_certificate(None);
         let user = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser", "metadata": {"name": ETCD_USER_NAME},
             "spec": {

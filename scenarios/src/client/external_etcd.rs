@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     Cluster, KubeErrorContext, User, UserResult,
     endpoint::CLIENT_PORT,
+    external_security::CLIENT_SECRET_NAME,
     manual_edits::{SERVICES, STATEFUL_SETS},
 };
 
@@ -49,7 +50,8 @@ impl User {
     }
 
     pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
-        let endpoint = format!("http://{}:{CLIENT_PORT}", self.external_host());
+        let scheme = self.external_security.lock().scheme();
+        let endpoint = format!("{scheme}://{}:{CLIENT_PORT}", self.external_host());
         self.create_cluster(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
     }
 
@@ -88,6 +90,7 @@ impl User {
 
     /// Adds external members to the cluster one at a time, each as a learner that is then promoted.
     pub(crate) async fn add_external_members(&self, cluster: &Cluster, size: u32) -> WorldResult {
+        self.issue_certificates_from_cluster(&cluster.name).await?;
         for ordinal in 0..size {
             let url = self.external_peer_url(ordinal);
             let initial =
@@ -132,12 +135,35 @@ impl User {
         pods::list_member_pods(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
     }
 
-    fn external_host(&self) -> String {
+    pub(super) fn external_host(&self) -> String {
         format!("{EXTERNAL_ETCD_NAME}.{}.svc.cluster.local", self.namespace)
     }
 
     fn external_peer_url(&self, ordinal: u32) -> String {
-        format!("http://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
+        let scheme = self.external_security.lock().scheme();
+        format!("{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
+    }
+
+    fn external_command(&self, cluster: &Cluster, initial: &str, state: &str) -> Vec<String> {
+        let host = format!("$(POD).{}", self.external_host());
+        let scheme = self.external_security.lock().scheme();
+        let mut command = vec![
+            "/usr/local/bin/etcd".to_owned(),
+            "--name=$(POD)".to_owned(),
+            "--data-dir=/var/lib/etcd/data".to_owned(),
+            format!("--listen-client-urls={scheme}://0.0.0.0:2379"),
+            format!("--listen-peer-urls={scheme}://0.0.0.0:2380"),
+            format!("--advertise-client-urls={scheme}://{host}:2379"),
+            format!("--initial-advertise-peer-urls={scheme}://{host}:2380"),
+            format!("--initial-cluster={initial}"),
+            format!("--initial-cluster-state={state}"),
+        ];
+        if state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS {
+            // Match the members being joined. Otherwise this member would skip any member that was once added as a
+            // second learner.
+            command.push("--max-learners=2".to_owned());
+        }
+        command
     }
 
     /// Applies the external members' StatefulSet and Service. Existing pods keep their configuration.
@@ -149,23 +175,7 @@ impl User {
         state: &str,
     ) -> WorldResult {
         let image = format!("{}:v{}", self.etcd_image(), cluster.version);
-        let host = format!("$(POD).{}", self.external_host());
-        let mut command = vec![
-            "/usr/local/bin/etcd".to_owned(),
-            "--name=$(POD)".to_owned(),
-            "--data-dir=/var/lib/etcd/data".to_owned(),
-            "--listen-client-urls=http://0.0.0.0:2379".to_owned(),
-            "--listen-peer-urls=http://0.0.0.0:2380".to_owned(),
-            format!("--advertise-client-urls=http://{host}:2379"),
-            format!("--initial-advertise-peer-urls=http://{host}:2380"),
-            format!("--initial-cluster={initial}"),
-            format!("--initial-cluster-state={state}"),
-        ];
-        if state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS {
-            // Match the members being joined. Otherwise this member would skip any member that was once added as a
-            // second learner.
-            command.push("--max-learners=2".to_owned());
-        }
+        let command = self.external_command(cluster, initial, state);
         let labels = json!({"app": EXTERNAL_ETCD_NAME});
         // The claim and the memory limit satisfy the LimitRange and the ResourceQuota that a scenario may have created.
         let claim = json!({"metadata": {"name": "data"}, "spec": {
@@ -177,12 +187,15 @@ impl User {
             "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
             "volumeMounts": [{"name": "data", "mountPath": "/var/lib/etcd"}],
         });
+        let security = self.external_security.lock().clone();
+        let mut pod = json!({"containers": [container]});
+        security.add_to_pod(&mut pod);
         let set = json!({
             "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": EXTERNAL_ETCD_NAME},
             "spec": {
                 "serviceName": EXTERNAL_ETCD_NAME, "replicas": replicas, "podManagementPolicy": "Parallel",
                 "updateStrategy": {"type": "OnDelete"}, "selector": {"matchLabels": labels},
-                "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}},
+                "template": {"metadata": {"labels": labels}, "spec": pod},
                 "volumeClaimTemplates": [claim],
             },
         });
@@ -199,8 +212,8 @@ impl User {
             let applied = objects.patch(EXTERNAL_ETCD_NAME, &params, &Patch::Apply(&object)).await;
             applied.context("apply the external members' manifest")?;
         }
-        let endpoint =
-            ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret: None };
+        let secret = security.has_tls.then(|| CLIENT_SECRET_NAME.to_owned());
+        let endpoint = ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret };
         self.endpoint.set_external_endpoint(endpoint);
         Ok(())
     }

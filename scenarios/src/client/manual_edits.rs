@@ -68,6 +68,10 @@ impl User {
         patch: Option<Value>,
     ) -> WorldResult {
         let (doing, api) = (doing.to_string(), self.namespaced_dynamic_api(kind));
+        if kind == SECRETS {
+            // The record of a joined cluster's CA is deleted too, so clients need the cluster's own certificate.
+            self.endpoint.set_client_certificate(None);
+        }
         let owner = (cluster_kind(self.world.adapter()).1, cluster.name.as_str());
         for name in list_owned_names(&api, owner, &doing).await? {
             let edited = match &patch {

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::EtcdEndpointConnector;
+use super::{EtcdEndpointConnector, external_etcd::EXTERNAL_ETCD_NAME};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -34,9 +34,12 @@ impl MemberClients {
             let known = known.get(&pod.uid).cloned();
             async move {
                 let Some(address) = address else { return (pod, None) };
-                match query_member(endpoint, &address, known).await {
+                match query_member(endpoint, &pod.name, &address, known).await {
                     Some((client, member)) => {
-                        (ObservedPod { member: Some(member), ..pod }, Some(client))
+                        // A login may have failed or expired, and only a new connection repeats it.
+                        let can_read = member.list.as_ref().is_some_and(|it| it.linearizable);
+                        let client = (can_read || !endpoint.has_login()).then_some(client);
+                        (ObservedPod { member: Some(member), ..pod }, client)
                     }
                     None => (pod, None),
                 }
@@ -56,11 +59,15 @@ impl MemberClients {
 
 async fn query_member(
     endpoint: &EtcdEndpointConnector,
+    pod: &str,
     address: &str,
     known: Option<Client>,
 ) -> Option<(Client, MemberStatus)> {
     let mut client = match known {
         Some(client) => client,
+        None if pod.starts_with(EXTERNAL_ETCD_NAME) => {
+            timeout(REQUEST_TIMEOUT, endpoint.dial_external_member(address)).await.ok()?.ok()?
+        }
         None => timeout(REQUEST_TIMEOUT, endpoint.dial_member(address)).await.ok()?.ok()?,
     };
     let status = timeout(REQUEST_TIMEOUT, client.status()).await.ok()?.ok()?;

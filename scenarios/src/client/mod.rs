@@ -14,6 +14,7 @@ mod compaction;
 mod endpoint;
 mod etcd_user;
 mod external_etcd;
+mod external_security;
 mod fill_database;
 mod hashes;
 mod inspect;
@@ -71,6 +72,7 @@ pub struct User {
     members: MemberClients,
     cache: Mutex<ClusterCache>,
     external_cache: Mutex<ClusterCache>,
+    external_security: Mutex<external_security::ExternalSecurity>,
     endpoint: Arc<EtcdEndpointConnector>,
     faults: Arc<FaultInjector>,
     last_observed: Mutex<Option<String>>,
@@ -108,6 +110,7 @@ impl User {
             members: MemberClients::default(),
             cache: Mutex::default(),
             external_cache: Mutex::default(),
+            external_security: Mutex::default(),
             faults: FaultInjector::new(Arc::clone(&world), namespace),
             last_observed: Mutex::default(),
             saved_approval: Mutex::default(),

@@ -27,6 +27,7 @@ impl User {
         if let Some(bootstrap) = bootstrap {
             resource.data["spec"]["bootstrap"] = bootstrap;
             super::cluster::raise_quota_for_join(&mut resource.data["spec"]);
+            self.external_security.lock().add_to_join_spec(&mut resource.data["spec"]);
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
         created.context("create the EtcdCluster")?;
@@ -80,6 +81,7 @@ impl User {
     pub(crate) async fn delete_cluster(&self, name: &str) -> WorldResult {
         // A later cluster with this name reports its own endpoint.
         self.endpoint.set_cluster_endpoint(None);
+        self.endpoint.set_client_certificate(None);
         let deleted = self.clusters_api().delete(name, &DeleteParams::background()).await;
         deleted.map(drop).context("delete the EtcdCluster")
     }

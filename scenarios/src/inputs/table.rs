@@ -44,6 +44,8 @@ pub(crate) struct SpecFieldInputs {
     pub(crate) needs: Vec<String>,
     /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
+    /// Values that other fields must have while this field is set, by path. The rows of those fields do not apply then.
+    pub(crate) overrides: BTreeMap<String, Value>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
     pub(crate) when: WhenSettable,
@@ -125,7 +127,17 @@ impl InputTable {
         &'a self,
         spec: &Value,
     ) -> impl Iterator<Item = (&'a String, &'a SpecFieldInputs)> {
-        self.fields.iter().filter(|(path, _)| json_path::get(spec, path).is_some())
+        let is_set = |path: &str| json_path::get(spec, path).is_some();
+        self.fields
+            .iter()
+            .filter(move |(path, _)| is_set(path) && self.overriding_value(spec, path).is_none())
+    }
+
+    /// Returns the value that another field of `spec` prescribes for the field at `path`.
+    pub(super) fn overriding_value(&self, spec: &Value, path: &str) -> Option<&Value> {
+        self.fields.iter().find_map(|(other, field)| {
+            field.overrides.get(path).filter(|_| json_path::get(spec, other).is_some())
+        })
     }
 
     pub(crate) fn fields_under<'a>(

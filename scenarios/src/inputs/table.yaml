@@ -58,6 +58,7 @@ fields:
   tls.clientCertificates: {valid: [true, false], latent: true}
   tls.dnsNames: {valid: [[etcd.example.org], [etcd.example.org, 192.0.2.7]], latent: true}
   tls.trustIssuerForClients: {valid: [true, false], odds: 0.03, latent: true}
+  tls.trustJoinedCAForClients: {valid: [true, false], odds: 0.01, latent: true}
   tls.issuerRef: {needs: [tls.issuerRef.name], excludes: [tls.secretRef], latent: true}
   tls.issuerRef.name: {valid: [company], prepare: [issuer], odds: 0.03, latent: true}
   tls.issuerRef.kind: {valid: [Issuer], odds: 0.01, latent: true}
@@ -178,13 +179,22 @@ fields:
     odds: 0.002
     permanent: true
 
-  # Joining requires a cluster without TLS, and the existing cluster's quota.
+  # Joining requires the existing cluster's quota, and a TLS mode that admits its clients.
   bootstrap.join.endpoints:
     valid: [["http://elsewhere.default.svc.cluster.local:2379"]]
     excludes: [tls, options.quotaBackendBytes]
     prepare: [external-etcd]
     when: first-creation
     odds: 0.1
+    permanent: true
+  bootstrap.join.secretRef.name:
+    valid: [elsewhere-join]
+    overrides: {bootstrap.join.endpoints: ["https://elsewhere.default.svc.cluster.local:2379"], tls: {}}
+    needs: [tls]
+    excludes: [options.quotaBackendBytes]
+    prepare: [external-etcd-with-tls]
+    when: first-creation
+    odds: 0.04
     permanent: true
   bootstrap.restore.backupRef.name:
     valid: ["${backup}"]
@@ -305,6 +315,9 @@ prefixes:
 # Prerequisites for a row's value. One line of an entry is chosen per scenario.
 prerequisites:
   external-etcd: [an etcd cluster of 1 runs already, an etcd cluster of 3 runs already]
+  external-etcd-with-tls:
+    - start an external etcd cluster with TLS of size 1
+    - start an external etcd cluster with TLS of size 3
   issuer: [install cert-manager with a CA issuer]
   server-certificate:
     - 'apply {apiVersion: cert-manager.io/v1, kind: Certificate, metadata: {name: server-certificate}, spec: {secretName: server-certificate, issuerRef: {name: company, kind: Issuer}, usages: [server auth], dnsNames: [demo-client.default.svc, demo-client.default.svc.cluster.local, "*.demo.default.svc.cluster.local", demo-beside-client.default.svc, "*.demo-beside.default.svc.cluster.local"]}}'

@@ -41,6 +41,9 @@ impl InputTable {
     }
 
     fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> SpecValidity {
+        if let Some(prescribed) = self.overriding_value(spec, path) {
+            return if prescribed == value { SpecValidity::Valid } else { SpecValidity::Unknown };
+        }
         let is_group = self.fields_under(path).any(|(row, _)| row != path);
         if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
             return self.validity_of_children(spec, &format!("{path}."), value);

@@ -42,6 +42,8 @@ pub struct ScenarioState {
     pub elsewhere: Option<u32>,
     /// Whether the cluster has joined an external etcd cluster whose original members are still part of it.
     pub guest: bool,
+    /// Whether the external cluster has TLS with a CA of its own.
+    pub has_external_tls: bool,
     pub paused: bool,
     /// Whether the scenario has run `save the approval command`, which `run the saved approval command` requires.
     pub noted: bool,
@@ -82,6 +84,7 @@ impl ScenarioState {
             beside: None,
             elsewhere: None,
             guest: false,
+            has_external_tls: false,
             paused: false,
             noted: false,
             backed_up: false,

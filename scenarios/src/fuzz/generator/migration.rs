@@ -4,18 +4,23 @@
 
 use std::time::Duration;
 
-use rand::Rng;
+use rand::{Rng, rngs::SmallRng};
 
 use super::{
     ScenarioGenerator, disasters::expect_status_contains, push_heal_all_faults, wait_instruction,
 };
 use crate::scenario::{
-    Expectation, Instruction, Step,
+    Action, Expectation, Instruction, Step,
     actions::{
+        ActionDefinition,
         cluster::SCALE,
         external::{
             ADD_EXTERNAL_MEMBERS, APPROVE_EXTERNAL_REMOVAL, JOIN_EXTERNAL_CLUSTER,
             RUN_EXTERNAL_CLUSTER,
+        },
+        secure_join::{
+            CONFIGURE_BACKUP_STORE, DELETE_JOIN_SETTINGS, ENABLE_EXTERNAL_PASSWORD,
+            RUN_EXTERNAL_TLS_CLUSTER, TRUST_CLUSTER_PEER_CA, WITHHOLD_PEER_CA_KEY,
         },
     },
     slot::SlotValue,
@@ -60,4 +65,54 @@ impl ScenarioGenerator {
         self.push_convergence_checks(instructions, true);
         instructions.push(Instruction::Expect(Expectation::WritesReadable));
     }
+}
+
+/// Varies the join in the first step, if there is one. The external cluster may get TLS or a password. Just before the
+/// approval, the user may configure a backup store, or delete the join settings.
+///
+/// Returns whether the join has a Secret, in which case the scenario must not change the TLS mode.
+pub(in crate::fuzz) fn vary_join(steps: &mut [Step], random: &mut SmallRng) -> bool {
+    let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
+    let (Some((start, size)), Some((approval, _))) =
+        (find_action(lines, &RUN_EXTERNAL_CLUSTER), find_action(lines, &APPROVE_EXTERNAL_REMOVAL))
+    else {
+        return false;
+    };
+    let (has_tls, has_password) = (random.random_bool(0.5), random.random_bool(0.35));
+    let has_key = random.random_bool(0.5);
+    // Lines are inserted from the end, so that the positions stay valid.
+    for action in [&CONFIGURE_BACKUP_STORE, &DELETE_JOIN_SETTINGS] {
+        if random.random_bool(0.4) {
+            lines.insert(approval, action.to_instruction());
+        }
+    }
+    if has_tls && !has_key {
+        // The line before the approval expects that the members have joined.
+        let refusal = expect_status_contains("peer.crt").into_iter();
+        let at = approval - 1;
+        lines.splice(at..at, refusal.chain([TRUST_CLUSTER_PEER_CA.to_instruction()]));
+        lines.insert(start + 1, WITHHOLD_PEER_CA_KEY.to_instruction());
+    }
+    if has_password {
+        lines.insert(start + 1, ENABLE_EXTERNAL_PASSWORD.to_instruction());
+    }
+    if has_tls {
+        lines[start] = RUN_EXTERNAL_TLS_CLUSTER.with_args([SlotValue::Number(size)]);
+        // The members restart some minutes after the join, when they stop trusting the external cluster's peer CA.
+        for step in steps {
+            step.instructions
+                .retain(|it| !matches!(it, Instruction::Expect(Expectation::Stays { .. })));
+        }
+    }
+    has_tls || has_password
+}
+
+/// Returns the position and the numeric argument of the first action of this `kind`.
+fn find_action(lines: &[Instruction], kind: &'static ActionDefinition) -> Option<(usize, u32)> {
+    lines.iter().enumerate().find_map(|(at, line)| match line {
+        Instruction::Do(Action::User(action)) if action.is_kind(kind) => {
+            Some((at, action.number()))
+        }
+        _ => None,
+    })
 }

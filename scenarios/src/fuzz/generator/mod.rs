@@ -19,6 +19,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
+pub(super) use self::migration::vary_join;
 use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, ResizeDirection};
 use super::swarm::FaultGenerator;
 use crate::scenario::{

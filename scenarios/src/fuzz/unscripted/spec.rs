@@ -283,6 +283,9 @@ fn set_random_values(spec: &mut Value, mut rows: Vec<FieldPathAndInputs>, random
         let copied = field.copies.as_ref().and_then(|source| json_path::get(spec, source));
         let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };
         json_path::set(spec, path, value);
+        for (path, value) in &field.overrides {
+            json_path::set(spec, path, value.clone());
+        }
     }
 }
 

@@ -191,6 +191,8 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
             "there are no external members to remove at this point: the cluster has not joined any";
         require_or_error(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
+        // The members restart once the external cluster's peer CA has been rotated out.
+        state.awaits_signer |= state.has_external_tls;
         Ok(())
     },
     act: |user, cluster, _| Box::pin(user.remove_external_members(&cluster.name)),

@@ -10,6 +10,7 @@
 //! - `generic`: arbitrary spec fields, annotations and manifests, and following advice.
 //! - [`manual_changes`]: changes made by hand or by other tools.
 //! - `neighbours`: faulty EtcdClusters in another namespace.
+//! - `secure_join`: external etcd clusters with TLS or authentication.
 
 pub mod cluster;
 pub mod data;
@@ -18,6 +19,7 @@ pub(crate) mod generic;
 pub mod maintenance;
 pub mod manual_changes;
 pub(crate) mod neighbours;
+pub(crate) mod secure_join;
 
 use std::{fmt, sync::LazyLock};
 
@@ -88,7 +90,10 @@ pub fn action_definitions() -> impl Iterator<Item = &'static ActionDefinition> {
         maintenance::ACTIONS,
         manual_changes::ACTIONS,
     ];
-    all.into_iter().chain([neighbours::ACTIONS, generic::ACTIONS]).flatten().copied()
+    all.into_iter()
+        .chain([neighbours::ACTIONS, secure_join::ACTIONS, generic::ACTIONS])
+        .flatten()
+        .copied()
 }
 
 #[derive(Clone, Debug)]

@@ -62,7 +62,9 @@ pub(super) fn tls_section_to_flags(
         "client-key-file",
         "trusted-ca-file",
     ];
+    // Simulated members never compare a peer's address with its certificate, so turning that off changes nothing.
     let options = section.as_object().into_iter().flatten();
+    let options = options.filter(|(name, _)| *name != "skip-client-san-verification");
     let (known, unknown): (Vec<_>, Vec<_>) =
         options.partition(|(name, _)| MODELLED_TLS_OPTIONS.contains(&name.as_str()));
     let is_set = |value: &Value| {

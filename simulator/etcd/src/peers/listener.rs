@@ -22,7 +22,7 @@ use super::{
     },
     snapshot_transfer,
 };
-use crate::{member::Member, process::LogLevel, server::Server, state::Applied, tls};
+use crate::{member::Member, process::LogLevel, server::Server, state::Applied, tls, web};
 
 const REQUEST_READ_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1667);
@@ -60,7 +60,13 @@ enum ConnectionMode {
 }
 
 async fn handle_connection(server: &Arc<Server>, stream: Stream, tls: bool) -> io::Result<()> {
-    let mut stream = if tls { accept_tls(server, stream).await? } else { stream };
+    let stream = if tls {
+        let stream = accept_tls(server, stream).await?;
+        timeout(REQUEST_READ_TIMEOUT, web::serve_peer_http(server, stream)).await??
+    } else {
+        Some(stream)
+    };
+    let Some(mut stream) = stream else { return Ok(()) };
     let request = timeout(REQUEST_READ_TIMEOUT, read_message::<PeerRequest>(&mut stream)).await??;
     let (response, mode) = handle_request(server, &request).await;
     let mut reply = EncodedPeerResponse::new(response);

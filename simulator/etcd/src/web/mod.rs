@@ -87,6 +87,19 @@ async fn accept_tls(
     Ok((protocol, stream, name))
 }
 
+/// Serves an HTTP request on a TLS peer port. Returns the stream instead if it carries the simulator's peer protocol.
+pub(super) async fn serve_peer_http(
+    server: &Arc<Server>,
+    stream: Stream,
+) -> io::Result<Option<Stream>> {
+    let (head, stream) = sniff::peek_head(stream).await?;
+    if head != *b"GET" {
+        return Ok(Some(stream));
+    }
+    serve_http1(Arc::clone(server), stream, ListenPortKind::Peers).await;
+    Ok(None)
+}
+
 async fn serve_grpc(api: GrpcApi, server: Arc<Server>, stream: Stream) {
     let service = service_fn(move |request| {
         let api = api.clone();

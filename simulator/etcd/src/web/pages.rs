@@ -17,6 +17,7 @@ type HttpResponse = Response<String>;
 pub(super) enum ListenPortKind {
     Clients,
     Metrics,
+    Peers,
 }
 
 pub(super) async fn handle_request<B>(
@@ -52,6 +53,13 @@ async fn route_request<B>(
         server.wait_for_defrag().await;
     }
     match path {
+        "/version" if port == ListenPortKind::Peers => {
+            text_response(StatusCode::OK, version_json(server))
+        }
+        _ if port == ListenPortKind::Peers => text_response(
+            StatusCode::NOT_IMPLEMENTED,
+            format!("not modelled: {path} on the peer port\n"),
+        ),
         "/health" => handle_health(server, &query, read).await,
         "/livez" if quirks.livez_and_readyz => handle_livez(&query),
         "/readyz" if quirks.livez_and_readyz => handle_readyz(server, &query, read).await,

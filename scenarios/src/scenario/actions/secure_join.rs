@@ -1,0 +1,96 @@
+//! User actions for joining an external etcd cluster that has TLS or authentication.
+
+use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect, external::RUN_EXTERNAL_CLUSTER};
+use crate::scenario::state::{ScenarioState, require_or_error};
+
+pub(super) static ACTIONS: &[&ActionDefinition] = &[
+    &RUN_EXTERNAL_TLS_CLUSTER,
+    &ENABLE_EXTERNAL_PASSWORD,
+    &WITHHOLD_PEER_CA_KEY,
+    &TRUST_CLUSTER_PEER_CA,
+    &DELETE_JOIN_SETTINGS,
+    &RETIRE_EXTERNAL_CA,
+    &CONFIGURE_BACKUP_STORE,
+];
+
+fn require_external_tls(state: &ScenarioState) -> Result<(), String> {
+    let first = RUN_EXTERNAL_TLS_CLUSTER.words;
+    let why = format!("there is no external cluster with TLS at this point: add `{first}` first");
+    require_or_error(state.has_external_tls, &why)
+}
+
+pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition {
+    words: "start an external etcd cluster with TLS of size <size>",
+    meaning: "the user runs an external etcd cluster in which one CA signs server, peer and client \
+         certificates. A cluster that joins it gets a Secret with that CA's key",
+    tell: |state, it| {
+        state.has_external_tls = true;
+        (RUN_EXTERNAL_CLUSTER.tell)(state, it)
+    },
+    data: DataEffect::Begins,
+    act: |user, cluster, it| Box::pin(user.start_external_tls_cluster(cluster, it.number())),
+    ..ACTION_DEFAULTS
+};
+
+pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition {
+    words: "protect the external cluster with a password",
+    meaning: "the user enables etcd authentication, and clients log in as `root`. A cluster that \
+         joins gets a Secret with the password",
+    tell: |state, _| {
+        state.require_no_cluster()?;
+        let first = RUN_EXTERNAL_CLUSTER.words;
+        let why = format!("there is no external cluster at this point: add `{first}` first");
+        require_or_error(state.elsewhere > Some(0), &why)
+    },
+    act: |user, _, _| Box::pin(user.enable_external_password()),
+    ..ACTION_DEFAULTS
+};
+
+pub(crate) static WITHHOLD_PEER_CA_KEY: ActionDefinition = ActionDefinition {
+    words: "withhold the key of the external cluster's CA",
+    meaning: "the user removes `peer-ca.key` from the join Secret",
+    tell: |state, _| require_external_tls(state),
+    act: |user, _, _| Box::pin(user.withhold_peer_ca_key()),
+    ..ACTION_DEFAULTS
+};
+
+pub(crate) static TRUST_CLUSTER_PEER_CA: ActionDefinition = ActionDefinition {
+    words: "make the external members trust the cluster's peer CA",
+    meaning: "the user adds that CA to the external members' trusted CAs, and restarts them one at \
+         a time",
+    tell: |state, _| {
+        state.require_cluster()?;
+        require_external_tls(state)
+    },
+    act: |user, cluster, _| Box::pin(user.trust_cluster_peer_ca(&cluster.name)),
+    ..ACTION_DEFAULTS
+};
+
+pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
+    words: "delete the join settings",
+    meaning: "the user removes `spec.bootstrap` and deletes the join Secret",
+    tell: |state, _| state.require_cluster().map(drop),
+    act: |user, cluster, _| Box::pin(user.delete_join_settings(&cluster.name)),
+    ..ACTION_DEFAULTS
+};
+
+static RETIRE_EXTERNAL_CA: ActionDefinition = ActionDefinition {
+    words: "stop trusting the external cluster's CA",
+    meaning: "clients switch to the cluster's own certificate, and the user sets \
+         `spec.tls.trustJoinedCAForClients` to false",
+    tell: |state, _| {
+        state.require_cluster()?;
+        state.awaits_signer = true;
+        require_external_tls(state)
+    },
+    act: |user, cluster, _| Box::pin(user.retire_external_ca(&cluster.name)),
+    ..ACTION_DEFAULTS
+};
+
+pub(crate) static CONFIGURE_BACKUP_STORE: ActionDefinition = ActionDefinition {
+    words: "configure a backup store",
+    meaning: "the user sets `spec.backup.store` to a PVC, without a schedule",
+    tell: |state, _| state.require_cluster().map(drop),
+    act: |user, cluster, _| Box::pin(user.configure_backup_store(cluster)),
+    ..ACTION_DEFAULTS
+};
