@@ -461,3 +461,9 @@ fn detects_revision_decrease_after_a_second_restore() {
         "revisions keep rising after a restore",
     );
 }
+
+#[test]
+fn detects_clients_of_a_joined_cluster_that_are_locked_out() {
+    let scenario = include_str!("../files/joins-with-the-old-ca.scenario");
+    assert_fails_expectation(scenario, "forgets-the-joined-ca", "failed to read back");
+}

@@ -26,6 +26,7 @@ mod restore;
 mod restore_request;
 mod rollout;
 mod second_cluster;
+mod secure_join;
 mod sketch;
 mod space;
 mod surroundings;

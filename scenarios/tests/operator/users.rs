@@ -1,11 +1,11 @@
 //! Tests EtcdUsers, each of which has its own client certificate and key permissions.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{
     Api,
-    api::{DeleteParams, PostParams},
+    api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 use operator::{
     api::EtcdUser,
@@ -214,6 +214,86 @@ fn a_cluster_name_that_looks_like_a_query_is_not_found() {
         stage.user_api().create(&PostParams::default(), &user).await.expect("a user");
         let _operator = stage.operator("only");
         stage.wait_for_user_condition("typo", "False", "not a valid object name").await;
+    });
+    run.expect("a simulation");
+}
+
+impl Stage {
+    async fn secret_values(&self, name: &str) -> BTreeMap<String, ByteString> {
+        let secrets: Api<Secret> = Api::default_namespaced(self.user.clone());
+        secrets.get(name).await.expect("a Secret").data.expect("data")
+    }
+
+    /// Creates the EtcdCluster `demo`, which joins the EtcdCluster `old` with the credentials that the manual names.
+    async fn join_old_cluster(&self) {
+        let (tls, ca) = (self.secret_values("old-tls").await, self.secret_values("old-ca").await);
+        let secret = json!({"metadata": {"name": "join"}, "data": {
+            "ca.crt": tls["ca.crt"], "tls.crt": tls["operator.crt"], "tls.key": tls["operator.key"],
+            "peer-ca.crt": ca["peer.crt"], "peer-ca.key": ca["peer.key"],
+        }});
+        let secrets: Api<Secret> = Api::default_namespaced(self.user.clone());
+        let secret = serde_json::from_value(secret).expect("a Secret");
+        secrets.create(&PostParams::default(), &secret).await.expect("created");
+        let join = json!({"endpoints": ["https://old-client.default.svc:2379"], "secretRef": {"name": "join"}});
+        self.create_with_tls("demo", Some(json!({"join": join}))).await;
+    }
+
+    async fn create_with_tls(&self, name: &str, bootstrap: Option<Value>) {
+        let options = json!({"quotaBackendBytes": 1 << 28});
+        let spec = json!({"size": 1, "version": "3.5.21", "tls": {}, "options": options, "bootstrap": bootstrap});
+        let cluster = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
+            "metadata": {"name": name}, "spec": spec});
+        let cluster = serde_json::from_value(cluster).expect("an EtcdCluster");
+        self.clusters().create(&PostParams::default(), &cluster).await.expect("created");
+    }
+
+    async fn annotate(&self, cluster: &str, key: &str, value: &Value) {
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+        self.clusters().patch(cluster, &PatchParams::default(), &patch).await.expect("annotated");
+    }
+}
+
+#[test]
+fn users_of_a_joined_cluster_stay_and_its_keys_do_not() {
+    let run = simulate(27, async |simulation| {
+        let stage = Stage::set(&simulation).await;
+        let _operator = stage.operator("only");
+        stage.create_with_tls("old", None).await;
+        let user = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdUser", "metadata": {"name": "billing"},
+            "spec": {"clusterRef": {"name": "old"}, "permissions": [{"prefix": "/billing/"}]}});
+        let user = serde_json::from_value(user).expect("an EtcdUser");
+        stage.user_api().create(&PostParams::default(), &user).await.expect("created");
+        stage.wait_for_user_condition("billing", "True", "/billing/").await;
+        let old = stage.secret_values("billing-etcd").await;
+        stage.annotate("old", "etcd.etcd.io/paused", &json!("true")).await;
+
+        stage.join_old_cluster().await;
+        stage.until("demo", |it| it["pendingApprovals"][0]["reason"] == "OthersStay").await;
+        assert!(stage.secret_values("demo-tls").await.contains_key("join-signer.key"));
+        let approval = stage.status("demo").await["pendingApprovals"][0]["value"].clone();
+        stage.annotate("demo", "etcd.etcd.io/remove-members", &approval).await;
+        stage.until("demo", |it| it["guest"].is_null() && it["phase"] == "Running").await;
+        stage.delete("old").await;
+        stage.delete_user("billing").await;
+        sleep(Duration::from_secs(60)).await;
+
+        let mut data = stage.secret_values("demo-tls").await;
+        let copied: Vec<&String> = data.keys().filter(|it| it.starts_with("join-")).collect();
+        assert_eq!(copied, ["join-client-ca.crt", "join-former-peer-ca.crt"]);
+        data.extend(old.into_iter().filter(|(key, _)| key != "ca.crt"));
+        let billing = client_from_secret(&Secret { data: Some(data), ..Secret::default() });
+        assert_eq!(stage.write_key(Some(&billing), "/billing/a").await, Ok(()));
+        assert!(
+            stage.write_key(Some(&billing), "/other").await.is_err(),
+            "authentication stays on"
+        );
+
+        stage.add_user("billing", json!([{"prefix": "/billing/"}])).await;
+        stage.until("demo", |it| it["join"]["users"].is_null()).await;
+        stage.delete_user("billing").await;
+        sleep(Duration::from_secs(10)).await;
+        let revoked = stage.write_key(Some(&billing), "/billing/a").await;
+        assert!(revoked.is_err_and(|why| why.contains("permission denied")));
     });
     run.expect("a simulation");
 }
