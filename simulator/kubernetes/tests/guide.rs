@@ -58,6 +58,10 @@ async fn reconcile(site: Arc<Website>, client: Arc<Client>) -> kube::Result<Acti
 // The tests.
 
 const MANIFEST: &str = "
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: websites}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: websites}

@@ -14,9 +14,12 @@ pub enum ClusterError {
     /// The manifest has no documents.
     #[error("the manifest contains no objects")]
     EmptyManifest,
+    /// A document is not a Kubernetes object.
+    #[error("a document has no apiVersion or no kind; `apply` takes YAML text, not a path")]
+    MissingKind,
     /// The cluster does not serve an object's kind.
     #[error(
-        "the cluster has no kind {kind:?} in apiVersion {api_version:?}; apply its CustomResourceDefinition first"
+        "the cluster has no kind {kind:?} in apiVersion {api_version:?}; for a custom kind, apply its CRD first. Some built-in kinds are not simulated"
     )]
     UnknownKind { api_version: String, kind: String },
     /// The API server rejected an object.

@@ -84,7 +84,7 @@ impl Fault {
 }
 
 /// Faults. They affect [`Cluster::controller_client`] and [`Cluster::service_account_client`], but not
-/// [`Cluster::client`].
+/// [`Cluster::client`]. Each method panics if it gets a kind, a singular or a qualified name as the resource.
 impl Cluster {
     /// Answers requests with a `Status` of this HTTP code, such as 409, 429 or 500. The API server never sees them.
     ///
@@ -92,31 +92,51 @@ impl Cluster {
     /// If `code` is not between 400 and 599.
     pub fn fail(&self, requests: Requests, code: u16) -> Fault {
         assert!((400..600).contains(&code), "{code} is not an HTTP error code; use 400 to 599");
-        self.server.faults.add(requests, Effect::Fail(code))
+        self.inject(requests, Effect::Fail(code))
     }
 
-    /// Delays requests on their way to the API server.
+    /// Delays requests on their way to the API server. They arrive even if the caller has stopped waiting.
     pub fn delay(&self, requests: Requests, delay: Duration) -> Fault {
-        self.server.faults.add(requests, Effect::Delay(delay))
+        self.inject(requests, Effect::Delay(delay))
     }
 
     /// Lets the API server apply requests, then resets the connection instead of replying. A request that the API
     /// server rejects gets its reply and is not counted.
     pub fn lose_reply(&self, requests: Requests) -> Fault {
-        self.server.faults.add(requests, Effect::LoseReply)
+        self.inject(requests, Effect::LoseReply)
     }
 
     /// Holds back the events of all watches of `resource` until [`Fault::heal`], so that the controller's cache goes
     /// stale. Gets and lists stay current.
     pub fn stall_watches(&self, resource: &str) -> Fault {
-        self.server.faults.add(all_watches(resource), Effect::Stall)
+        self.inject(all_watches(resource), Effect::Stall)
     }
 
     /// Expires the resource versions of `resource`. Open watches end with `410 Expired` and lose the events that were
     /// held back, and so does a watch that resumes from an earlier version. The controller has to list again.
     pub fn expire_watches(&self, resource: &str) -> Fault {
         let revision = self.server.api.lock().revision();
-        self.server.faults.add(all_watches(resource), Effect::Expire { revision })
+        self.inject(all_watches(resource), Effect::Expire { revision })
+    }
+
+    fn inject(&self, requests: Requests, effect: Effect) -> Fault {
+        if let Some((_, resource)) = &requests.target {
+            let name = resource.split('/').next().unwrap_or_default();
+            // An unknown name may belong to a CRD that is installed later.
+            let served = self.server.api.lock().resources();
+            let is_alias = served.iter().all(|it| it.plural != name)
+                && served.iter().any(|it| {
+                    it.singular == name || it.short_names.iter().any(|short| short == name)
+                });
+            let is_plural = !is_alias
+                && !name.is_empty()
+                && name.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-'));
+            assert!(
+                is_plural,
+                "no request is for {resource:?}; use the plural resource name, such as \"deployments\""
+            );
+        }
+        self.server.faults.add(requests, effect)
     }
 }
 
@@ -190,9 +210,11 @@ impl FaultTable {
 
     pub(super) fn take_failure(&self, call: &ApiRequest) -> Option<ApiError> {
         self.fire(call, |_, effect| match effect {
-            Effect::Fail(code) => {
-                Some(ApiError::new(code, status_reason(code), format!("injected fault: {call}")))
-            }
+            Effect::Fail(code) => Some(ApiError::new(
+                code,
+                status_reason(call.verb, code),
+                format!("injected fault: {call}"),
+            )),
             _ => None,
         })
     }
@@ -284,12 +306,13 @@ impl FaultyWatch {
 }
 
 /// Returns the `reason` that kube-apiserver usually sends with an HTTP status code.
-fn status_reason(code: u16) -> &'static str {
+fn status_reason(verb: Verb, code: u16) -> &'static str {
     match code {
         400 => "BadRequest",
         401 => "Unauthorized",
         403 => "Forbidden",
         404 => "NotFound",
+        409 if verb == Verb::Create => "AlreadyExists",
         409 => "Conflict",
         410 => "Expired",
         422 => "Invalid",

@@ -17,7 +17,9 @@ impl Cluster {
     /// # Errors
     /// If the manifest is empty or invalid, or the API server rejects an object. Earlier objects stay applied.
     pub fn apply(&self, manifest: &str) -> Result<(), ClusterError> {
-        let mut documents: Vec<Value> = serde_saphyr::from_multiple(manifest)
+        // Kubernetes reads YAML 1.1, in which a file mode such as 0644 is an octal number.
+        let options = serde_saphyr::options! { legacy_octal_numbers: true };
+        let mut documents: Vec<Value> = serde_saphyr::from_multiple_with_options(manifest, options)
             .map_err(|error| ClusterError::Syntax(error.to_string().into()))?;
         documents.retain(|document| !document.is_null());
         if documents.is_empty() {
@@ -37,6 +39,9 @@ impl Cluster {
 
     fn apply_document(&self, object: &Value) -> Result<(), ClusterError> {
         let (api_version, kind) = (object.text("/apiVersion"), object.text("/kind"));
+        if api_version.is_empty() || kind.is_empty() {
+            return Err(ClusterError::MissingKind);
+        }
         if (api_version, kind) == ("v1", "List") {
             return object.items("/items").iter().try_for_each(|item| self.apply_document(item));
         }

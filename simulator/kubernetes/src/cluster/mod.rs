@@ -122,17 +122,19 @@ impl Cluster {
     }
 
     /// Like [`Cluster::controller_client`], but with only the permissions that RBAC grants to a ServiceAccount. The
-    /// client's default namespace is that of the account.
+    /// client's default namespace is that of the account. Requests fail with 401 while the account does not exist.
     #[must_use]
     pub fn service_account_client(&self, namespace: &str, name: &str) -> Client {
         self.server.client(Caller::controller(Some((namespace.to_owned(), name.to_owned()))))
     }
 
     /// Returns the API server's message for each distinct request that RBAC has denied. It names the account, the verb
-    /// and the resource.
+    /// and the resource. A ServiceAccount that made a request but did not exist is listed too.
     #[must_use]
     pub fn denied_requests(&self) -> Vec<String> {
-        self.server.api.lock().rbac_denials().iter().cloned().collect()
+        let mut denied: Vec<String> = self.server.failed_logins.lock().iter().cloned().collect();
+        denied.extend(self.server.api.lock().rbac_denials().iter().cloned());
+        denied
     }
 }
 

@@ -2,7 +2,9 @@
 //!
 //! Invariants: no fault affects the test's own requests. A request of a killed controller never reaches the API server.
 
-use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet, convert::Infallible, future::pending, io, sync::Arc, time::Duration,
+};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
@@ -20,7 +22,9 @@ use super::{
     request::{ApiRequest, has_flag},
     restart::Process,
 };
-use crate::api::{ApiResponse, ApiServer, Reply, Request, Watch};
+use crate::api::{
+    ApiError, ApiResponse, ApiServer, Reply, Request, Watch, resource::SERVICE_ACCOUNTS,
+};
 
 /// The latency of every request. Without it, a client in a busy loop would keep a paused clock from advancing.
 const REQUEST_DELAY: Duration = Duration::from_millis(1);
@@ -77,13 +81,14 @@ pub(super) struct Server {
     pub(super) clock: Clock,
     pub(super) trace: Trace,
     pub(super) faults: FaultTable,
+    pub(super) failed_logins: Mutex<BTreeSet<String>>,
     is_stopped: watch::Sender<bool>,
 }
 
 impl Server {
     pub(super) fn new(api: Arc<Mutex<ApiServer>>, clock: Clock, trace: Trace) -> Self {
-        let (faults, is_stopped) = Default::default();
-        Self { api, clock, trace, faults, is_stopped }
+        let (faults, failed_logins, is_stopped) = Default::default();
+        Self { api, clock, trace, faults, failed_logins, is_stopped }
     }
 
     pub(super) fn stop(&self) {
@@ -95,18 +100,23 @@ impl Server {
         let (server, caller) = (Arc::clone(self), Arc::new(caller));
         let service = tower::service_fn(move |request| {
             let (server, caller) = (Arc::clone(&server), Arc::clone(&caller));
-            async move {
-                tokio::select! {
-                    biased;
-                    () = server.wait_until_stopped() => {
-                        let why = "the simulated cluster was dropped";
-                        Err(io::Error::new(io::ErrorKind::ConnectionRefused, why).into())
-                    }
-                    response = server.respond(&caller, request) => response,
-                }
-            }
+            async move { server.unless_stopped(server.respond(caller, request)).await }
         });
         Client::new(service, namespace)
+    }
+
+    async fn unless_stopped(
+        &self,
+        response: impl Future<Output = Result<HttpResponse, BoxError>>,
+    ) -> Result<HttpResponse, BoxError> {
+        tokio::select! {
+            biased;
+            () = self.wait_until_stopped() => {
+                let why = "the simulated cluster was dropped";
+                Err(io::Error::new(io::ErrorKind::ConnectionRefused, why).into())
+            }
+            response = response => response,
+        }
     }
 
     fn wait_until_stopped(&self) -> impl Future<Output = ()> + Send + use<> {
@@ -118,8 +128,8 @@ impl Server {
     }
 
     async fn respond(
-        &self,
-        caller: &Caller,
+        self: &Arc<Self>,
+        caller: Arc<Caller>,
         request: http::Request<Body>,
     ) -> Result<HttpResponse, BoxError> {
         let (head, body) = request.into_parts();
@@ -129,10 +139,26 @@ impl Server {
         if caller.process().is_some_and(Process::is_killed) {
             return pending().await;
         }
-        if let Caller::Controller { .. } = caller
+        if let Err(error) = self.authenticate(&caller) {
+            return Ok(reply_response(error.into()));
+        }
+        if let Caller::Controller { .. } = *caller
             && let Some(call) = ApiRequest::from_http(&request)
         {
-            return self.respond_with_faults(caller, &call, &request).await;
+            let Some(delay) = self.faults.take_delay(&call) else {
+                return self.respond_with_faults(&caller, &call, &request).await;
+            };
+            self.trace.record("fault", format_args!("{call} is delayed by {delay:?}"));
+            // A request that was sent arrives even if the caller drops its future.
+            let server = Arc::clone(self);
+            let in_flight = tokio::spawn(async move {
+                let late = async {
+                    sleep(delay).await;
+                    server.respond_with_faults(&caller, &call, &request).await
+                };
+                server.unless_stopped(late).await
+            });
+            return in_flight.await?;
         }
         ApiServer::wait_while_request_is_delayed(&self.api, self.clock, &request).await;
         let response = self.api.lock().handle(self.clock.now(), &request);
@@ -142,16 +168,23 @@ impl Server {
         })
     }
 
+    /// Rejects a ServiceAccount that does not exist, because no pod could get a token for it.
+    fn authenticate(&self, caller: &Caller) -> Result<(), ApiError> {
+        let Some((namespace, name)) = caller.account() else { return Ok(()) };
+        if self.api.lock().get(&SERVICE_ACCOUNTS, namespace, name).is_some() {
+            return Ok(());
+        }
+        let message = format!("the ServiceAccount {namespace}/{name} does not exist");
+        self.failed_logins.lock().insert(message.clone());
+        Err(ApiError::new(401, "Unauthorized", message))
+    }
+
     async fn respond_with_faults(
         &self,
         caller: &Caller,
         call: &ApiRequest,
         request: &Request,
     ) -> Result<HttpResponse, BoxError> {
-        if let Some(delay) = self.faults.take_delay(call) {
-            self.trace.record("fault", format_args!("{call} is delayed by {delay:?}"));
-            sleep(delay).await;
-        }
         if let Some(error) = self.faults.take_failure(call) {
             self.trace.record("fault", format_args!("{call} → {}", error.code));
             return Ok(reply_response(error.into()));
@@ -167,7 +200,11 @@ impl Server {
             ApiResponse::Reply(reply) => reply_response(reply),
             ApiResponse::Watch(watch) => {
                 let from = (!has_flag(request, "sendInitialEvents")).then_some(watch.cursor);
-                self.watch_response(self.faults.apply_to_watch(call, from, self.events(watch)))
+                let events = self.faults.apply_to_watch(call, from, self.events(watch));
+                self.watch_response(match caller.process() {
+                    Some(process) => process.clone().silence_when_killed(events),
+                    None => events,
+                })
             }
         })
     }
@@ -186,7 +223,7 @@ impl Server {
         let response = api.handle(now, request);
         self.trace.record("controller", format_args!("{call} → {}", response.code()));
         if let Some(process) = caller.process() {
-            process.record_request(call, response.code(), &api.changes_since(revision));
+            process.record_request(call, &response, &api.changes_since(revision));
         }
         (!is_killed()).then_some(response)
     }

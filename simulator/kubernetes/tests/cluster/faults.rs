@@ -55,7 +55,9 @@ async fn a_failure_hits_only_the_chosen_requests_of_the_controller() {
     assert_eq!(fault.fired(), 0);
     for _ in 0..2 {
         let error = create(cluster.controller_client(), "a").await.unwrap_err();
-        assert!(matches!(error, kube::Error::Api(it) if it.code == 409 && it.reason == "Conflict"));
+        assert!(
+            matches!(error, kube::Error::Api(it) if it.code == 409 && it.reason == "AlreadyExists")
+        );
         assert!(!exists(&cluster, "a").await);
     }
     create(cluster.controller_client(), "a").await.unwrap();
@@ -176,4 +178,23 @@ async fn a_cache_stays_stale_across_reconnects_and_recovers_by_listing() {
     let expiry = cluster.expire_watches("configmaps");
     cluster.wait_until("the new list", async || cache.is_empty()).await.unwrap();
     assert_eq!(expiry.fired(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_write_is_applied_after_the_caller_gave_up() {
+    let cluster = Cluster::start();
+    let fault = cluster.delay(Requests::writes(), Duration::from_secs(30));
+    timeout(Duration::from_secs(5), create(cluster.controller_client(), "a")).await.unwrap_err();
+    assert_eq!((exists(&cluster, "a").await, fault.fired()), (false, 1));
+    cluster.wait_until("the late write", async || exists(&cluster, "a").await).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resource_name_that_can_never_match_panics() {
+    let cluster = Cluster::start();
+    for name in ["Deployment", "deployments.apps", "deployment", "deploy/status", ""] {
+        let inject = std::panic::AssertUnwindSafe(|| cluster.stall_watches(name));
+        assert!(std::panic::catch_unwind(inject).is_err(), "{name}");
+    }
+    assert_eq!(cluster.stall_watches("notyetinstalleds").fired(), 0);
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
     api::{ApiResource, DynamicObject, GroupVersionKind},
@@ -71,12 +72,23 @@ async fn bad_manifests_are_errors() {
     let cluster = Cluster::start();
     assert!(matches!(cluster.apply("a: ["), Err(ClusterError::Syntax(_))));
     assert!(matches!(cluster.apply("# nothing"), Err(ClusterError::EmptyManifest)));
-    for unknown in ["deploy/crd.yaml", "{apiVersion: example.com/v1, kind: Widget}"] {
-        assert!(matches!(cluster.apply(unknown), Err(ClusterError::UnknownKind { .. })));
-    }
+    assert!(matches!(cluster.apply("deploy/crd.yaml"), Err(ClusterError::MissingKind)));
+    let unknown = cluster.apply("{apiVersion: example.com/v1, kind: Widget}");
+    assert!(matches!(unknown, Err(ClusterError::UnknownKind { .. })));
     for metadata in ["{}", "{name: 'a b'}", "{name: 'a?b'}", "{name: a, namespace: missing}"] {
         let result =
             cluster.apply(&format!("{{apiVersion: v1, kind: Secret, metadata: {metadata}}}"));
         assert!(matches!(result, Err(ClusterError::Rejected { .. })), "{metadata}: {result:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_manifest_may_have_octal_numbers_crlf_and_a_byte_order_mark() {
+    let cluster = Cluster::start();
+    let pod = "\u{feff}apiVersion: v1\r\nkind: Pod\r\nmetadata: {name: a}\r\nspec:\r\n  \
+        containers: [{name: a, image: a}]\r\n  \
+        volumes: [{name: a, secret: {secretName: a, defaultMode: 0640}}]\r\n---\r\n";
+    cluster.apply(pod).unwrap();
+    let pod = Api::<Pod>::default_namespaced(cluster.client()).get("a").await.unwrap();
+    assert_eq!(serde_json::json!(pod.spec)["volumes"][0]["secret"]["defaultMode"], 0o640);
 }

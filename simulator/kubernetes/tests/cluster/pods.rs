@@ -7,7 +7,7 @@ use simulator_kubernetes::{Behavior, Cluster};
 
 /// Creates the pod `a`, with an init container of the image `setup` and a probed container of the image `app`.
 fn create_pod(cluster: &Cluster, restart_policy: &str) {
-    let probe = json!({"httpGet": {"port": 80}});
+    let probe = json!({"exec": {"command": ["true"]}});
     let spec = json!({
         "restartPolicy": restart_policy,
         "initContainers": [{"name": "setup", "image": "setup"}],

@@ -9,6 +9,8 @@ use crate::fixtures::{config_map, config_maps, error_code};
 const ROLE: &str = "
 {apiVersion: v1, kind: Namespace, metadata: {name: shop}}
 ---
+{apiVersion: v1, kind: ServiceAccount, metadata: {name: app, namespace: shop}}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: app, namespace: shop}
@@ -57,4 +59,15 @@ fn a_denied_request_fails_a_restart_check_even_if_the_controller_ignores_it() {
     let error = check(ROLE).unwrap_err();
     assert!(matches!(error.failure, RestartFailure::Denied { .. }), "{error}");
     assert_eq!(check(&ROLE.replace("[create]", "[create, get]")).unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_account_that_is_bound_but_does_not_exist_is_denied() {
+    let cluster = Cluster::start();
+    cluster
+        .apply(&ROLE.replace("namespace: shop, name: app}]", "namespace: shop, name: typo}]"))
+        .unwrap();
+    let maps = config_maps(cluster.service_account_client("shop", "typo"));
+    assert_eq!(error_code(maps.create(&Default::default(), &config_map("a", "")).await), 401);
+    assert_eq!(cluster.denied_requests(), ["the ServiceAccount shop/typo does not exist"]);
 }

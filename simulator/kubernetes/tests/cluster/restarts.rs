@@ -10,7 +10,10 @@ use std::{
 };
 
 use futures::StreamExt;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
+use k8s_openapi::api::{
+    core::v1::{ConfigMap, Pod, Service},
+    networking::v1::Ingress,
+};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{ListParams, Patch, PatchParams},
@@ -208,17 +211,21 @@ fn a_controller_that_returns_fails() {
 }
 
 #[test]
-fn a_task_of_the_killed_controller_cannot_write() {
+fn a_task_of_the_killed_controller_cannot_write_or_watch() {
     let attempts = Arc::new(AtomicUsize::new(0));
     let controller = async |client: Client| {
-        // The task writes only if this future is dropped while the cluster is still running.
+        // The task goes on only if this future is dropped while the cluster is still running.
         let (_alive, dropped) = tokio::sync::oneshot::channel::<()>();
         let (orphan, attempts) = (client.clone(), Arc::clone(&attempts));
+        let events = config_maps(client.clone()).watch(&Default::default(), "0").await.unwrap();
+        let mut events = events.boxed();
         tokio::spawn(async move {
             dropped.await.unwrap_err();
             attempts.fetch_add(1, SeqCst);
-            let reply = set_data(&orphan, "orphan", json!({})).await;
-            panic!("a killed controller got a reply: {reply:?}");
+            tokio::select! {
+                reply = set_data(&orphan, "orphan", json!({})) => panic!("got a reply: {reply:?}"),
+                event = events.next() => panic!("got an event: {event:?}"),
+            }
         });
         set_data(&client, "child", json!({})).await.unwrap();
         pending().await
@@ -243,4 +250,58 @@ fn a_random_value_is_not_blamed_on_a_restart_and_can_be_ignored() {
         assert!(matches!(error.failure, RestartFailure::NotRepeatable { .. }), "{error}");
     }
     assert_eq!(check().ignore("ConfigMap", "/data").run().unwrap().len(), 1);
+}
+
+#[test]
+fn a_controller_that_keeps_getting_a_conflict_has_not_settled() {
+    let stuck = check(async |parent, client| {
+        set_data(&client, "child", json!({"value": "1"})).await?;
+        let mut stale = (*parent).clone();
+        stale.metadata.resource_version = Some("1".to_owned());
+        config_maps(client).replace("parent", &Default::default(), &stale).await.map(drop)
+    });
+    let error = stuck.run().unwrap_err();
+    assert!(matches!(error.failure, RestartFailure::NeverSettled { .. }), "{error}");
+}
+
+#[test]
+fn a_kind_or_feature_that_the_cluster_lacks_fails() {
+    let unserved_kind = check(async |_, client| {
+        set_data(&client, "child", json!({"value": "1"})).await?;
+        Api::<Ingress>::default_namespaced(client).get_opt("a").await.map(drop)
+    });
+    let blocked_pod = check(reconcile_correctly).then(async |cluster: &Cluster| {
+        let spec = "{hostNetwork: true, containers: [{name: a, image: a}]}";
+        let pod = format!("{{apiVersion: v1, kind: Pod, metadata: {{name: a}}, spec: {spec}}}");
+        cluster.apply(&pod).unwrap();
+    });
+    for (check, cause) in [(unserved_kind, "get ingresses"), (blocked_pod, "hostNetwork")] {
+        let error = check.run().unwrap_err();
+        assert!(matches!(error.failure, RestartFailure::NotServed { .. }), "{error}");
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn a_step_that_never_finishes_fails() {
+    let stuck = check(reconcile_correctly).then(async |_: &Cluster| pending().await);
+    let error = stuck.run().unwrap_err();
+    assert!(matches!(error.failure, RestartFailure::StepTimedOut { step: 1 }), "{error}");
+}
+
+#[test]
+fn recreating_an_older_object_after_a_restart_is_caught() {
+    let controller = async |client: Client| {
+        let maps = config_maps(client.clone());
+        if maps.get_opt("started").await.unwrap().is_some() {
+            maps.delete("parent", &Default::default()).await.unwrap();
+            maps.create(&Default::default(), &config_map("parent", "1")).await.unwrap();
+        }
+        set_data(&client, "started", json!({"value": "1"})).await.unwrap();
+        pending().await
+    };
+    let error = RestartCheck::new(create_parent, controller).run().unwrap_err();
+    let diff =
+        "-   /metadata/uid: <created by the setup>\n+   /metadata/uid: <created after the setup>";
+    assert!(error.to_string().ends_with(diff), "{error}");
 }

@@ -2,6 +2,7 @@
 
 use std::{fmt, io};
 
+use super::state::step_name;
 use crate::cluster::{ApiRequest, request::list_requests};
 
 /// A failed restart check. `Debug` prints the message, so that `unwrap` is readable.
@@ -30,7 +31,7 @@ pub enum RestartFailure {
         "the controller changed no object; check that it uses the given client, and that the setup gives it work"
     )]
     NeverWrote,
-    /// The controller kept changing objects, or kept sending an invalid write.
+    /// The controller kept changing objects, or kept sending a write that fails.
     #[error(
         "the controller never stopped writing; its last writes were:{}",
         list_requests(.last_writes)
@@ -39,6 +40,12 @@ pub enum RestartFailure {
     /// The controller, a task or a step panicked.
     #[error("the controller, a task or a step {message}")]
     Panicked { message: String },
+    /// The setup (step 0) or a step did not finish within ten quiet periods.
+    #[error("{} never finished", step_name(*.step))]
+    StepTimedOut { step: usize },
+    /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.
+    #[error("a CRD is missing, or the simulator does not model this:{}", list_requests(.what))]
+    NotServed { what: Vec<String> },
     /// The controller's future completed.
     #[error("the controller returned; it must run until it is dropped")]
     Returned,

@@ -8,7 +8,9 @@ mod panics;
 mod process;
 mod state;
 
-use std::{convert::Infallible, panic::resume_unwind, thread, time::Duration};
+use std::{
+    collections::BTreeSet, convert::Infallible, panic::resume_unwind, thread, time::Duration,
+};
 
 use futures::future::LocalBoxFuture;
 use kube::Client;
@@ -16,7 +18,10 @@ use tokio::time::{sleep, timeout};
 
 pub use self::error::{RestartError, RestartFailure};
 pub(super) use self::process::Process;
-use self::{process::WriteLog, state::ClusterState};
+use self::{
+    process::WriteLog,
+    state::{ClusterState, ObjectAges},
+};
 use super::{
     ApiRequest, Cluster,
     service::{Account, Caller},
@@ -41,7 +46,8 @@ const STACK_BYTES: usize = 8 << 20;
 ///
 /// A *write* is a request that changes an object other than an Event or a Lease. The comparison ignores those two
 /// kinds, and values that the cluster assigns: UIDs, resource versions, generations, managed fields, timestamps,
-/// generated name suffixes, IP addresses, node ports, container IDs and the node of a pod.
+/// generated name suffixes, IP addresses, node ports, container IDs and the node of a pod. It does compare after
+/// which step each object was created, so that recreating an older object is a difference.
 #[must_use = "call `run`"]
 pub struct RestartCheck<'a> {
     setup: Box<dyn Step + 'a>,
@@ -108,7 +114,7 @@ impl<'a> RestartCheck<'a> {
 
     /// Sets how long the controller must make no write to count as settled. The default is six minutes of virtual
     /// time. It must settle within ten such periods after each step, and within 1,000 writes in all. A controller that
-    /// keeps sending a write that the API server rejects as invalid has not settled.
+    /// keeps sending a write that fails has not settled, unless the object already exists or does not exist.
     pub fn quiet_period(self, quiet_period: Duration) -> Self {
         Self { quiet_period, ..self }
     }
@@ -158,15 +164,21 @@ impl<'a> RestartCheck<'a> {
         let runtime = runtime.map_err(RestartFailure::Runtime)?;
         let run = async {
             let cluster = Cluster::start();
-            self.setup.run(&cluster).await;
+            self.run_step(&cluster, 0, &*self.setup).await?;
+            let mut ages = ObjectAges::default();
+            ages.record(&cluster.server.api.lock(), "by the setup");
             let outcome = tokio::select! {
                 biased;
                 Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
                 () = log.wait_for_more_attempts_than(MAX_WRITES) => Err(log.never_settled()),
-                outcome = self.run_steps(&cluster, log) => outcome,
+                outcome = self.run_steps(&cluster, log, ages) => outcome,
             };
             let requests = cluster.denied_requests();
-            if requests.is_empty() { outcome } else { Err(RestartFailure::Denied { requests }) }
+            if !requests.is_empty() {
+                return Err(RestartFailure::Denied { requests });
+            }
+            check_all_served(log.unserved_requests())?;
+            outcome
         };
         panics::catch_all(|| runtime.block_on(run))
             .map_err(|message| RestartFailure::Panicked { message })?
@@ -196,31 +208,50 @@ impl<'a> RestartCheck<'a> {
         &self,
         cluster: &Cluster,
         log: &WriteLog,
+        mut ages: ObjectAges,
     ) -> Result<Outcome, RestartFailure> {
-        let mut states = vec![self.settle(cluster, log).await?];
-        for step in &self.steps {
-            step.run(cluster).await;
-            states.push(self.settle(cluster, log).await?);
+        let mut states = Vec::new();
+        let steps = self.steps.iter().map(Some);
+        for (number, step) in std::iter::once(None).chain(steps).enumerate() {
+            if let Some(step) = step {
+                self.run_step(cluster, number, &**step).await?;
+            }
+            self.settle(log).await?;
+            let api = cluster.server.api.lock();
+            check_all_served(state::unmodelled_features(&api))?;
+            ages.record(&api, &format!("after {}", state::step_name(number)));
+            states.push(ClusterState::capture(&api, log.generated_names(), &ages, &self.ignored));
         }
         Ok(Outcome { states, writes: log.write_count() })
     }
 
-    async fn settle(
+    async fn run_step(
         &self,
         cluster: &Cluster,
-        log: &WriteLog,
-    ) -> Result<ClusterState, RestartFailure> {
-        // The time in which the controller is down must not count as quiet.
-        let period = self.quiet_period.saturating_add(RESTART_DELAY);
-        let quiet = async {
-            while timeout(period, log.wait_for_more_attempts_than(log.attempt_count()))
-                .await
-                .is_ok()
-            {}
-        };
-        let limit = period.saturating_mul(MAX_QUIET_PERIODS);
-        timeout(limit, quiet).await.map_err(|_| log.never_settled())?;
-        let api = cluster.server.api.lock();
-        Ok(ClusterState::capture(&api, log.generated_names(), &self.ignored))
+        number: usize,
+        step: &(dyn Step + 'a),
+    ) -> Result<(), RestartFailure> {
+        let finished = timeout(self.time_limit(), step.run(cluster)).await;
+        finished.map_err(|_| RestartFailure::StepTimedOut { step: number })
     }
+
+    async fn settle(&self, log: &WriteLog) -> Result<(), RestartFailure> {
+        let next_attempt = || log.wait_for_more_attempts_than(log.attempt_count());
+        let quiet = async { while timeout(self.quiet_time(), next_attempt()).await.is_ok() {} };
+        timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled())
+    }
+
+    /// The time in which the controller is down must not count as quiet.
+    fn quiet_time(&self) -> Duration {
+        self.quiet_period.saturating_add(RESTART_DELAY)
+    }
+
+    fn time_limit(&self) -> Duration {
+        self.quiet_time().saturating_mul(MAX_QUIET_PERIODS)
+    }
+}
+
+fn check_all_served(unserved: BTreeSet<String>) -> Result<(), RestartFailure> {
+    let what: Vec<String> = unserved.into_iter().collect();
+    if what.is_empty() { Ok(()) } else { Err(RestartFailure::NotServed { what }) }
 }

@@ -1,11 +1,23 @@
 //! Records a controller's writes in one run of a restart check, and kills it after the chosen one.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    task::{Context, Poll},
+};
 
+use bytes::Bytes;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use tokio::sync::watch;
 
 use super::{RestartFailure, state};
-use crate::{api::ObjectChange, cluster::ApiRequest};
+use crate::{
+    api::{ApiResponse, ObjectChange},
+    cluster::ApiRequest,
+    object::Meta,
+};
 
 /// How many writes the error about a controller that never settles shows.
 const SHOWN_WRITES: usize = 5;
@@ -13,10 +25,12 @@ const SHOWN_WRITES: usize = 5;
 #[derive(Default)]
 struct Record {
     writes: Vec<ApiRequest>,
-    /// The writes and the invalid attempts to write, with their HTTP codes. Both mean that there is work left.
+    /// The writes and the failed attempts to write, with their HTTP codes. Both mean that there is work left.
     attempts: Vec<String>,
     /// The generated names of the objects written. A status can mention one after the object is gone.
     generated_names: BTreeSet<String>,
+    /// The requests for a resource or feature that the cluster does not serve.
+    unserved: BTreeSet<String>,
     kill_after: Option<usize>,
     kills: u32,
 }
@@ -54,6 +68,10 @@ impl WriteLog {
         self.0.borrow().generated_names.clone()
     }
 
+    pub(super) fn unserved_requests(&self) -> BTreeSet<String> {
+        self.0.borrow().unserved.clone()
+    }
+
     pub(super) fn never_settled(&self) -> RestartFailure {
         let writes = &self.0.borrow().attempts;
         let last_writes = writes[writes.len().saturating_sub(SHOWN_WRITES)..].to_vec();
@@ -86,17 +104,41 @@ impl Process {
         self.log.wait_for(|record| record.kills > self.earlier_kills).await;
     }
 
+    /// Makes a watch deliver nothing more, not even its end, once the process is killed.
+    pub(in crate::cluster) fn silence_when_killed(
+        self,
+        mut events: BoxStream<'static, Bytes>,
+    ) -> BoxStream<'static, Bytes> {
+        // A killed process never wakes up, so it needs no waker.
+        let poll = move |context: &mut Context<'_>| {
+            if self.is_killed() { Poll::Pending } else { events.poll_next_unpin(context) }
+        };
+        stream::poll_fn(poll).boxed()
+    }
+
     /// Records `call` as a write if it changed a compared object, which may kill the process.
     pub(in crate::cluster) fn record_request(
         &self,
         call: &ApiRequest,
-        code: u16,
+        response: &ApiResponse,
         changes: &[ObjectChange],
     ) {
-        let attempt = || format!("{call} → {code}");
-        // Not 404 or 409, which a settled controller may get and ignore in every reconcile.
-        if call.verb.is_write() && [400, 422].contains(&code) {
-            self.log.0.send_modify(|record| record.attempts.push(attempt()));
+        let attempt = || format!("{call} → {}", response.code());
+        if let ApiResponse::Reply(reply) = response
+            && reply.code >= 400
+        {
+            let status = reply.json_body();
+            let is_named = !status.text("/details/name").is_empty();
+            if reply.code == 501 || (reply.code == 404 && !is_named) {
+                self.log.0.send_modify(|record| record.unserved.extend([attempt()]));
+            }
+            // A settled controller may get and ignore these two errors in every reconcile.
+            let is_harmless = status["reason"] == "AlreadyExists"
+                || (reply.code == 404
+                    && call.name.as_deref() == status["details"]["name"].as_str());
+            if call.verb.is_write() && !is_harmless {
+                self.log.0.send_modify(|record| record.attempts.push(attempt()));
+            }
         }
         if !changes.iter().any(|change| state::is_compared(change.resource_id())) {
             return;

@@ -15,13 +15,19 @@ use simulator_net::determinism::run_with_fixed_entropy;
 use crate::{
     api::{
         ApiServer,
-        resource::{EVENTS, LEASES},
+        resource::{EVENTS, LEASES, PODS},
     },
     object::Meta,
 };
 
 /// Replaces the five random characters that the API server appends to `generateName`.
 const GENERATED_SUFFIX: &str = "*****";
+
+/// Like [`GENERATED_SUFFIX`], in the name of an object that no longer exists.
+const DELETED_SUFFIX: &str = "#####";
+
+/// The phrase with which every part of the simulator reports a feature that it lacks.
+const NOT_MODELLED: &str = "not modelled";
 
 /// Fields that the API server, the scheduler or a kubelet assigns, in any object that has or copies them.
 const ASSIGNED_FIELDS: [&str; 8] = [
@@ -53,6 +59,36 @@ type Fields = BTreeMap<String, String>;
 /// The compared objects, by `KIND NAMESPACE/NAME`. Several objects can share a key if their names were generated.
 pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
 
+/// When each object was created, by UID. This stands in for the UID in the comparison.
+#[derive(Default)]
+pub(super) struct ObjectAges(BTreeMap<String, String>);
+
+impl ObjectAges {
+    /// Records that the objects not seen before were created at the time `when`.
+    pub(super) fn record(&mut self, api: &ApiServer, when: &str) {
+        for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
+            self.0.entry(object.uid().to_owned()).or_insert_with(|| format!("<created {when}>"));
+        }
+    }
+}
+
+pub(super) fn step_name(number: usize) -> String {
+    if number == 0 { "the setup".to_owned() } else { format!("step {number}") }
+}
+
+/// Returns what the controllers and kubelets could not simulate. They report it only in Events and container states.
+pub(super) fn unmodelled_features(api: &ApiServer) -> BTreeSet<String> {
+    let (events, pods) = (api.list(&EVENTS, None), api.list(&PODS, None));
+    let containers = pods.iter().flat_map(|pod| {
+        pod.items("/status/initContainerStatuses")
+            .iter()
+            .chain(pod.items("/status/containerStatuses"))
+    });
+    let waiting = containers.map(|it| it.text("/state/waiting/message"));
+    let messages = events.iter().map(|it| it.text("/message")).chain(waiting);
+    messages.filter(|it| it.contains(NOT_MODELLED)).map(str::to_owned).collect()
+}
+
 pub(super) fn is_compared(resource_id: &str) -> bool {
     resource_id != EVENTS.id && resource_id != LEASES.id
 }
@@ -70,22 +106,27 @@ impl ClusterState {
     /// `generated` has the generated names of objects that may be gone. `ignored` has pairs of kind and JSON pointer.
     pub(super) fn capture(
         api: &ApiServer,
-        mut generated: BTreeSet<String>,
+        generated: BTreeSet<String>,
+        ages: &ObjectAges,
         ignored: &[(String, String)],
     ) -> Self {
         let resources = api.resources();
         let compared = resources.iter().filter(|resource| is_compared(&resource.id));
         let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
         let all = objects.iter().flat_map(|(_, objects)| objects);
-        generated.extend(all.filter_map(|object| generated_name(object)));
-        let mut generated: Vec<String> = generated.into_iter().collect();
+        let live = all.filter_map(|object| generated_name(object)).map(|it| (it, GENERATED_SUFFIX));
+        let deleted = generated.into_iter().map(|name| (name, DELETED_SUFFIX));
+        let mut generated: BTreeMap<String, &str> = deleted.collect();
+        generated.extend(live);
+        let mut generated: Vec<(String, &str)> = generated.into_iter().collect();
         // A generated name can be the prefix of another one, as with a Job and its pods.
-        generated.sort_by_key(|name| Reverse(name.len()));
+        generated.sort_by_key(|(name, _)| Reverse(name.len()));
 
         let mut state = BTreeMap::<String, Vec<Fields>>::new();
         for (resource, objects) in &objects {
             for object in objects {
-                let normalizer = Normalizer { generated: &generated, object, kind: &resource.kind };
+                let normalizer =
+                    Normalizer { generated: &generated, ages, object, kind: &resource.kind };
                 let place = format!("{}/{}", object.namespace(), object.name());
                 let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
                 state.entry(normalizer.text(&key)).or_default().push(normalizer.fields(ignored));
@@ -97,7 +138,9 @@ impl ClusterState {
 }
 
 struct Normalizer<'a> {
-    generated: &'a [String],
+    /// The generated names, each with the replacement of its suffix.
+    generated: &'a [(String, &'a str)],
+    ages: &'a ObjectAges,
     object: &'a Value,
     kind: &'a str,
 }
@@ -111,6 +154,9 @@ impl Normalizer<'_> {
         }
         let mut fields = Fields::new();
         flatten("", &self.value(&object), &mut fields);
+        fields.extend(
+            self.ages.0.get(object.uid()).map(|it| ("/metadata/uid".to_owned(), it.clone())),
+        );
         for (_, pointer) in ignored.iter().filter(|(kind, _)| kind == self.kind) {
             let below = format!("{pointer}/");
             fields.retain(|path, _| path != pointer && !path.starts_with(&below));
@@ -160,10 +206,10 @@ impl Normalizer<'_> {
 
     fn text(&self, text: &str) -> String {
         let mut text = text.to_owned();
-        for name in self.generated {
+        for (name, suffix) in self.generated {
             if text.contains(name) {
                 let prefix = &name[..name.len() - GENERATED_SUFFIX.len()];
-                text = text.replace(name, &format!("{prefix}{GENERATED_SUFFIX}"));
+                text = text.replace(name, &format!("{prefix}{suffix}"));
             }
         }
         for (pattern, replacement) in ASSIGNED_TEXTS.iter() {
@@ -200,7 +246,7 @@ pub(super) fn diff(expected: &[ClusterState], actual: &[ClusterState]) -> Option
             diff_objects(key, expected, actual)
         });
         let lines: Vec<String> = lines.collect();
-        let when = if step == 0 { "the setup".to_owned() } else { format!("step {step}") };
+        let when = step_name(step);
         (!lines.is_empty()).then(|| format!("after {when}:\n{}", lines.join("\n")))
     })
 }
