@@ -62,6 +62,7 @@ impl Stage {
             signers: &signers,
             own: None,
             names: &names,
+            joined: None,
             peer_names: &names,
             members_know: true,
             members_show: true,
