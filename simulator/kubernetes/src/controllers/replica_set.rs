@@ -48,12 +48,13 @@ impl Controller for ReplicaSetController {
         let mut active = cluster.list(&PODS, Some(&key.namespace));
         active.retain(|pod| workload::is_active(pod));
         let active = workload::claim_dependents(cluster, &set, &PODS, active, |_| {})?;
-        let missing = integer(&set, "/spec/replicas") - count_matching(&active, |_| true);
+        let count = count_matching(&active, |_| true);
+        let missing = integer(&set, "/spec/replicas") - count;
         let (outcome, reason) = match missing {
             _ if set.is_terminating() => (Ok(()), ""),
             1.. => {
                 let pod = workload::build_pod(&set);
-                (workload::create_pods(cluster, &set, &pod, missing).map(drop), "FailedCreate")
+                (workload::create_pods(cluster, &set, &pod, count, missing), "FailedCreate")
             }
             _ => (delete_excess_pods(cluster, &set, &active, -missing), "FailedDelete"),
         };

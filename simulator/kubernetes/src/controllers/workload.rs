@@ -12,8 +12,9 @@ use super::{
 };
 use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 
-/// The maximum number of pods that one reconcile creates.
-const MAX_CREATES_PER_RECONCILE: i64 = 500;
+/// The maximum number of active pods of one ReplicaSet or Job. Kubernetes has no such limit, but a huge `replicas` or
+/// `parallelism` must not exhaust the simulator's memory.
+const MAX_ACTIVE_PODS: i64 = 256;
 
 /// Returns the objects of `owners` that control the changed object, or that could adopt it.
 pub(super) fn interested_owners(
@@ -87,28 +88,39 @@ pub(super) fn build_pod(owner: &Value) -> Value {
     json!({"metadata": metadata, "spec": template["spec"]})
 }
 
-/// Creates up to `count` copies of `pod`, and records an Event on `owner` for each. Stops at the first error.
+/// Adds `missing` copies of `pod` to the `active` pods of `owner`, and records an Event for each. Stops at the first
+/// error.
 pub(super) fn create_pods(
     cluster: &mut ControllerClient,
     owner: &Value,
     pod: &Value,
-    count: i64,
-) -> ApiResult<i64> {
-    let count = count.clamp(0, MAX_CREATES_PER_RECONCILE);
-    for created in 0..count {
+    active: i64,
+    missing: i64,
+) -> ApiResult {
+    let allowed = missing.min(MAX_ACTIVE_PODS - active).max(0);
+    let mut outcome = Ok(());
+    if allowed < missing {
+        let what =
+            format!("a {} with more than {MAX_ACTIVE_PODS} active pods", owner.text("/kind"));
+        let error = ApiError::not_modelled(what);
+        // Recorded first, because the Events about the pods use up the rate limit.
+        cluster.record_warning(owner, "FailedCreate", &format!("Error creating: {error}"));
+        outcome = Err(error);
+    }
+    for _ in 0..allowed {
         match cluster.create(&PODS, pod.clone()) {
             Ok(pod) => {
                 let message = format!("Created pod: {}", pod.name());
                 cluster.record_event(owner, "SuccessfulCreate", &message);
             }
-            Err(error) if is_namespace_terminating(&error) => return Ok(created),
+            Err(error) if is_namespace_terminating(&error) => return Ok(()),
             Err(error) => {
                 cluster.record_warning(owner, "FailedCreate", &format!("Error creating: {error}"));
                 return Err(error);
             }
         }
     }
-    Ok(count)
+    outcome
 }
 
 pub(super) fn is_namespace_terminating(error: &ApiError) -> bool {

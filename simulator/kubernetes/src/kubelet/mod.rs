@@ -15,6 +15,7 @@ pub mod environment;
 mod pod;
 mod pod_context;
 pub mod probe;
+mod programless;
 mod removal;
 mod running;
 mod shutdown;

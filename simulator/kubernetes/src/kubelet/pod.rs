@@ -12,7 +12,8 @@ use super::{
     container_status::{ContainerView, TerminationCause},
     environment::PodAddresses,
     pod_context::PodContext,
-    probe::{ProbeKind, UnsupportedSpec},
+    probe::UnsupportedSpec,
+    programless::effective_pod,
     status::{self, PodView},
     volumes,
 };
@@ -68,15 +69,10 @@ impl PodWorker {
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
         let stage_at = context.sample_time_after(context.timings.mount);
-        let containers = if context.runtime.runs_programs() {
-            new_container_workers(&pod, now)
-        } else {
-            new_container_workers(&with_generic_probes_and_no_hooks(&pod), now)
-        };
         let mut worker = Self {
             stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
-            containers,
+            containers: new_container_workers(&effective_pod(&pod, context.runtime), now),
             inits: pod.items("/spec/initContainers").len(),
             volumes: BTreeMap::new(),
             removed: false,
@@ -167,7 +163,8 @@ impl PodWorker {
     }
 
     fn mount_volumes(&mut self, context: &mut PodContext, failures: u32) {
-        match volumes::resolve_volumes(context.cluster.api(), &self.pod, &self.addresses(context)) {
+        let pod = effective_pod(&self.pod, context.runtime);
+        match volumes::resolve_volumes(context.cluster.api(), &pod, &self.addresses(context)) {
             Ok(volumes) => {
                 self.volumes = volumes;
                 self.stage = PodStage::Networking;
@@ -277,7 +274,8 @@ impl PodWorker {
     fn refresh_mounted_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let (api, addresses) = (context.cluster.api(), self.addresses(context));
-        let Ok(fresh) = volumes::resolve_volumes(api, &self.pod, &addresses) else { return };
+        let pod = effective_pod(&self.pod, context.runtime);
+        let Ok(fresh) = volumes::resolve_volumes(api, &pod, &addresses) else { return };
         if fresh == self.volumes {
             return;
         }
@@ -378,24 +376,6 @@ fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
             .unwrap_or_else(|why| ContainerWorker::new_blocked(spec, &why)),
     });
     workers.collect()
-}
-
-/// Returns a pod as a runtime that runs no programs treats it: lifecycle hooks do nothing, and an exec, gRPC or HTTPS
-/// probe is answered like any other.
-fn with_generic_probes_and_no_hooks(pod: &Value) -> Value {
-    let mut pod = pod.clone();
-    for container in pod["spec"]["containers"].as_array_mut().into_iter().flatten() {
-        container["lifecycle"] = Value::Null;
-        for kind in [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness] {
-            let Some(probe) = container.get_mut(kind.spec_field()) else { continue };
-            if probe["httpGet"].is_object() {
-                probe["httpGet"]["scheme"] = "HTTP".into();
-            } else if probe["tcpSocket"].is_null() {
-                probe["tcpSocket"]["port"] = 0.into();
-            }
-        }
-    }
-    pod
 }
 
 fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {

@@ -127,18 +127,56 @@ fn an_indexed_job_is_reported_as_not_modelled() {
 }
 
 #[test]
-fn any_probe_or_hook_is_accepted_only_if_the_runtime_runs_no_programs() {
-    for without_programs in [true, false] {
-        let mut world = World::new();
-        world.runtime.without_programs = without_programs;
-        let mut pod = pod("web");
-        let container = &mut pod["spec"]["containers"][0];
-        container["startupProbe"] = json!({"grpc": {"port": 1}});
-        container["livenessProbe"] = json!({"httpGet": {"port": 1, "scheme": "HTTPS"}});
-        container["readinessProbe"] = json!({"exec": {"command": ["true"]}});
-        container["lifecycle"] = json!({"preStop": {"exec": {"command": ["true"]}}});
-        world.create(&PODS, pod);
-        world.run_seconds(30);
-        assert_eq!(world.ready("web"), without_programs);
+fn a_huge_workload_gets_a_limited_number_of_pods_and_reports_it() {
+    let mut world = World::new();
+    let mut template = json!({"metadata": {"labels": {"app": "demo"}}, "spec": pod("")["spec"]});
+    template["spec"]["schedulerName"] = "none".into();
+    let selector = json!({"matchLabels": {"app": "demo"}});
+    let spec = json!({"replicas": i32::MAX, "selector": selector, "template": template});
+    world.create(&DEPLOYMENTS, json!({"metadata": {"name": "web"}, "spec": spec}));
+    template["spec"]["restartPolicy"] = "Never".into();
+    let spec = json!({"parallelism": i32::MAX, "template": template});
+    world.create(&JOBS, json!({"metadata": {"name": "work"}, "spec": spec}));
+    world.run_seconds(1);
+    assert_eq!(all_pods(&world).len(), 2 * 256);
+    let deployment = world.get(&DEPLOYMENTS, "web");
+    let failure = deployment.condition("ReplicaFailure").expect("a condition").text("/message");
+    assert_eq!(failure, "not modelled: a ReplicaSet with more than 256 active pods");
+    assert_eq!(world.get(&JOBS, "work")["status"]["active"], 256);
+    assert!(world.has_event("work", "FailedCreate", "not modelled: a Job with more than 256"));
+}
+
+#[test]
+fn unmodelled_pod_features_are_accepted_only_if_the_runtime_runs_no_programs() {
+    let exec = json!({"exec": {"command": ["true"]}});
+    let mount = json!([{"name": "v", "mountPath": "/data/a", "subPath": "a"}]);
+    let sidecar =
+        json!({"name": "s", "image": "etcd", "restartPolicy": "Always", "startupProbe": exec});
+    let features = [
+        (json!({}), json!({"startupProbe": {"grpc": {"port": 1}}})),
+        (json!({}), json!({"livenessProbe": {"httpGet": {"port": 1, "scheme": "HTTPS"}}})),
+        (json!({}), json!({"readinessProbe": exec})),
+        (json!({}), json!({"lifecycle": {"postStart": exec}})),
+        (json!({"hostNetwork": true}), json!({})),
+        (json!({"initContainers": [sidecar]}), json!({})),
+        (json!({"volumes": [{"name": "v", "hostPath": {"path": "/a"}}]}), json!({})),
+        (json!({"volumes": [{"name": "v", "csi": {"driver": "a.io"}}]}), json!({})),
+        (json!({"volumes": [{"name": "v", "emptyDir": {}}]}), json!({"volumeMounts": mount})),
+    ];
+    for (mut spec, mut container) in features {
+        container["name"] = "c".into();
+        container["image"] = "etcd".into();
+        spec["containers"] = json!([container]);
+        for without_programs in [true, false] {
+            let mut world = World::new();
+            world.runtime.without_programs = without_programs;
+            world.create(&PODS, json!({"metadata": {"name": "web"}, "spec": spec}));
+            world.run_seconds(3);
+            if spec["initContainers"].is_array() && world.runtime.runs("web") {
+                world.runtime.exit("web", 0);
+            }
+            world.run_seconds(30);
+            assert_eq!(world.ready("web"), without_programs, "{spec}");
+        }
     }
 }

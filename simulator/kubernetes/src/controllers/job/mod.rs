@@ -139,7 +139,7 @@ impl JobSync<'_, '_> {
         }
         let mut pod = workload::build_pod(&self.job);
         add_finalizer(&mut pod, TRACKING_FINALIZER);
-        workload::create_pods(self.cluster, &self.job, &pod, missing)?;
+        workload::create_pods(self.cluster, &self.job, &pod, count, missing)?;
         Ok(Requeue::No)
     }
 

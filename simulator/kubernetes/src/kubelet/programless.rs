@@ -1,0 +1,55 @@
+//! Adapts a pod to a container runtime that runs no programs. Probes, hooks, host networking and the contents of
+//! volumes matter only to a program, so the kubelet accepts the kinds that it does not model.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::probe::ProbeKind;
+use crate::runtime::ContainerRuntime;
+
+const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
+
+/// The volume sources that are mounted as an empty directory.
+const EMPTY_SOURCES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
+
+/// Returns the pod whose containers and volumes the kubelet sets up on `runtime`. It is never written back.
+pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) -> Arc<Value> {
+    if runtime.runs_programs() {
+        return Arc::clone(pod);
+    }
+    let mut pod = (**pod).clone();
+    pod["spec"]["hostNetwork"] = false.into();
+    for container in spec_list(&mut pod, "initContainers") {
+        // A native sidecar runs as an ordinary init container, which has no probes.
+        container["restartPolicy"] = Value::Null;
+        for kind in PROBE_KINDS {
+            container[kind.spec_field()] = Value::Null;
+        }
+    }
+    spec_list(&mut pod, "containers").for_each(simplify_probes_and_hooks);
+    for volume in spec_list(&mut pod, "volumes") {
+        if EMPTY_SOURCES.iter().any(|source| volume[source].is_object()) {
+            // Unlike an `emptyDir`, a projected volume supports `subPath`.
+            *volume = json!({"name": volume["name"], "projected": {}});
+        }
+    }
+    Arc::new(pod)
+}
+
+fn spec_list<'a>(pod: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    pod["spec"].get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+/// Removes the lifecycle hooks, and turns exec, gRPC and HTTPS probes into probes that the runtime answers.
+fn simplify_probes_and_hooks(container: &mut Value) {
+    container["lifecycle"] = Value::Null;
+    for kind in PROBE_KINDS {
+        let Some(probe) = container.get_mut(kind.spec_field()) else { continue };
+        if probe["httpGet"].is_object() {
+            probe["httpGet"]["scheme"] = "HTTP".into();
+        } else if probe["tcpSocket"].is_null() {
+            probe["tcpSocket"]["port"] = 0.into();
+        }
+    }
+}
