@@ -35,7 +35,9 @@ pub(super) struct ContainerWorker {
     pub(super) start_at: Option<Timestamp>,
     /// The time at which the container is killed if it has not stopped.
     pub(super) kill_at: Option<Timestamp>,
-    /// Whether the container has been sent SIGTERM.
+    /// The time at which the `preStop` hook ends and the container is sent SIGTERM.
+    pub(super) terminate_at: Option<Timestamp>,
+    /// Whether the kubelet has begun to stop the container.
     pub(super) stopping: bool,
     pub(super) blocked: Option<WaitingReason>,
     pub(super) crash: Backoff,
@@ -73,6 +75,7 @@ impl ContainerWorker {
             restarts: 0,
             start_at: None,
             kill_at: None,
+            terminate_at: None,
             stopping: false,
             blocked: None,
             crash: Backoff::default(),
@@ -113,6 +116,7 @@ impl ContainerWorker {
         self.state = ActualContainerState::Running { id, since: now };
         self.start_at = None;
         self.kill_at = None;
+        self.terminate_at = None;
         self.stopping = false;
         self.blocked = None;
         self.pull_failed = None;
@@ -129,6 +133,7 @@ impl ContainerWorker {
         let exit = ContainerExit { id, code, cause, message, started: since, finished: at };
         self.state = ActualContainerState::Exited(exit);
         self.kill_at = None;
+        self.terminate_at = None;
         self.stopping = false;
         self.blocked = None;
         for probe in &mut self.probes {
@@ -214,7 +219,7 @@ impl ContainerWorker {
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         let seen = matches!(self.reported.state, ReportedState::Running { id, .. } if self.running_container_id() == Some(id));
         let probes = self.probes.iter().filter(|_| seen).filter_map(Probe::next_attempt_time);
-        probes.chain(self.start_at).chain(self.kill_at).min()
+        probes.chain(self.start_at).chain(self.terminate_at).chain(self.kill_at).min()
     }
 }
 

@@ -390,8 +390,7 @@ fn find_unsupported_feature(pod: &Value) -> Option<UnsupportedSpec> {
     if spec["hostNetwork"] == true {
         return Some(UnsupportedSpec::NotModelled("hostNetwork"));
     }
-    let mut hooks = pod.items("/spec/containers").iter().map(|it| it["lifecycle"].as_object());
-    let has_hooks = hooks.any(|hooks| hooks.is_some_and(|hooks| !hooks.is_empty()));
+    let has_hooks = pod.items("/spec/containers").iter().any(super::shutdown::has_unmodelled_hook);
     has_hooks.then_some(UnsupportedSpec::NotModelled("lifecycle hooks"))
 }
 

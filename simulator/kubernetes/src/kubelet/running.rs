@@ -32,6 +32,12 @@ impl PodWorker {
                 self.start_container(index, context);
                 return true;
             }
+            if container.terminate_at.take_if(|at| *at <= now).is_some() {
+                if let Some(id) = container.running_container_id() {
+                    context.runtime.signal(id, Signal::Terminate);
+                }
+                return true;
+            }
             if container.kill_at.is_some_and(|at| at <= now) {
                 container.kill_at = None;
                 if let Some(id) = container.running_container_id() {

@@ -16,6 +16,8 @@ use crate::{
     runtime::{ContainerId, Signal},
 };
 
+const MIN_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(2);
+
 impl PodWorker {
     /// Sends SIGTERM to every running container, or starts the teardown if none runs.
     pub(super) fn stop_containers(&mut self, context: &mut PodContext) {
@@ -54,7 +56,7 @@ impl PodWorker {
     pub(super) fn grace_period(&self) -> SignedDuration {
         let given = self.pod["metadata"]["deletionGracePeriodSeconds"].as_i64();
         let own = self.pod["spec"]["terminationGracePeriodSeconds"].as_i64();
-        SignedDuration::from_secs(given.or(own).unwrap_or(30).max(2))
+        SignedDuration::from_secs(given.or(own).unwrap_or(30)).max(MIN_GRACE_PERIOD)
     }
 
     pub(super) fn finalize_deletion(&mut self, context: &mut PodContext) {
@@ -82,7 +84,8 @@ impl PodWorker {
     }
 }
 
-/// Begins to stop a container: records a `Killing` event, sends SIGTERM, and schedules SIGKILL for the time `until`.
+/// Begins to stop a container: records a `Killing` event, sends SIGTERM after the `preStop` hook, and schedules SIGKILL
+/// for the time `until`.
 pub(super) fn terminate_container(
     context: &mut PodContext,
     pod: &Value,
@@ -95,6 +98,25 @@ pub(super) fn terminate_container(
     let key = (pod.namespace(), pod.name());
     context.cluster.trace(format_args!("stop {}/{} {}", key.0, key.1, container.name));
     container.stopping = true;
-    container.kill_at = Some(until);
-    context.runtime.signal(id, Signal::Terminate);
+    let Some(sleep) = pre_stop_sleep(pod, &container.name) else {
+        container.kill_at = Some(until);
+        return context.runtime.signal(id, Signal::Terminate);
+    };
+    // The hook counts towards the grace period, but the container always gets the minimum after it.
+    let hook_ends = until.min(context.now() + sleep);
+    container.terminate_at = Some(hook_ends);
+    container.kill_at = Some(until.max(hook_ends + MIN_GRACE_PERIOD));
+}
+
+/// Returns how long the container's `preStop` hook sleeps. The kubelet skips the hook if there is no grace period.
+fn pre_stop_sleep(pod: &Value, container: &str) -> Option<SignedDuration> {
+    let spec = pod.items("/spec/containers").iter().find(|it| it["name"] == container)?;
+    let seconds = spec["lifecycle"]["preStop"]["sleep"]["seconds"].as_i64()?;
+    (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then(|| SignedDuration::from_secs(seconds))
+}
+
+/// Whether the container has a lifecycle hook other than a `preStop` hook that sleeps.
+pub(super) fn has_unmodelled_hook(container: &Value) -> bool {
+    let mut hooks = container["lifecycle"].as_object().into_iter().flatten();
+    hooks.any(|(name, hook)| name != "preStop" || hook["sleep"].is_null())
 }
