@@ -199,7 +199,7 @@ pub struct FetchJob {
     /// The cluster whose backup to restore, as NAMESPACE/NAME or NAMESPACE/NAME/UID.
     #[arg(long, required_unless_present = "file", conflicts_with = "file")]
     pub cluster: Option<ClusterPath>,
-    /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file.
+    /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file; may be gzip or zip.
     #[arg(long)]
     pub file: Option<String>,
     /// Port of the sidecar etcd that serves the data directory given by --file.

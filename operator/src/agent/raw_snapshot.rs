@@ -16,11 +16,9 @@ use super::{
     AgentContext, FetchJob, Manifest,
     fetch_error::{FetchError, RawSnapshotError},
     manifest::PLAIN_MANIFEST_VERSION,
-    packing::DecryptionKeys,
+    packing::{DecryptionKeys, unpack_snapshot_file},
     snapshot::{PAGE_ALIGNMENT_BYTES, SnapshotError, VerifiedSnapshot},
-    staging::{
-        FETCHED_SNAPSHOT_FILE, check_supported_format, download_to_staging, rewrite_snapshot,
-    },
+    staging::{FETCHED_SNAPSHOT_FILE, rewrite_snapshot, stage_snapshot},
     store::open_store,
 };
 use crate::{
@@ -29,6 +27,13 @@ use crate::{
 };
 
 const MAX_LISTED_FILES: usize = 5;
+
+/// Returns the size to which a compressed file may unpack, so that a small file cannot fill the node's disk. A snapshot
+/// may exceed the backend `quota`, because the restore drops its free pages.
+fn unpacked_size_limit(quota: Option<u64>) -> u64 {
+    const MIN_LIMIT_BYTES: u64 = 10 << 30;
+    quota.unwrap_or_default().saturating_mul(2).max(MIN_LIMIT_BYTES)
+}
 
 /// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
 pub(super) async fn fetch_raw_snapshot(
@@ -47,8 +52,10 @@ pub(super) async fn fetch_raw_snapshot(
     let path = &found.location;
     let keys = DecryptionKeys::load(&job.identities, &*context.folder).await?;
     let verify = |checked| allow_missing_checksum(checked, path);
-    let checked =
-        download_to_staging(&store, path, &keys, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
+    let limit = unpacked_size_limit(job.quota);
+    let chunks = unpack_snapshot_file(&store, &found, &header, &keys, limit).await;
+    let chunks = chunks.map_err(|why| FetchError::from_unpack_error(path, why))?;
+    let checked = stage_snapshot(chunks, path, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
     if checked.is_none() && header != read_meta_pages(&store, &found).await? {
         return Err(RawSnapshotError::InUse(found.location.to_string()).into());
     }
@@ -138,11 +145,7 @@ async fn find_snapshot_file(
             Ok(found) if found.size == 0 => {
                 return Err(RawSnapshotError::Empty(path.to_string()).into());
             }
-            Ok(found) => {
-                let failed = |error| FetchError::Read(path.to_string(), error);
-                let header = store.get_range(path, 0..found.size.min(8)).await.map_err(failed)?;
-                return check_supported_format(&header, path).map(|()| found);
-            }
+            Ok(found) => return Ok(found),
             Err(object_store::Error::NotFound { .. }) => {}
             Err(error) => return Err(FetchError::Read(path.to_string(), error)),
         }

@@ -10,7 +10,10 @@ use super::{
     SNAPSHOT_FILE,
     fetch_error::{FetchError, RawSnapshotError},
     log::{LOG_DIR, replay_log},
-    packing::{DecryptionKeys, decrypt_stream, stream_raw_file, unpack_stream},
+    packing::{
+        ChunkStream, DecryptionKeys, GZIP_MAGIC, ZIP_MAGIC, decrypt_stream, stream_raw_file,
+        unpack_stream,
+    },
     snapshot::{self, ChecksumVerifier, SnapshotError, VerifiedSnapshot},
 };
 use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_replay};
@@ -18,14 +21,15 @@ use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_repla
 /// The file name of a downloaded snapshot in the staging directory, before it is rewritten for the restore.
 pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 
-/// Magic bytes and names of compression and archive formats that cannot be restored. Only zstd and `age` are supported.
+/// Magic bytes and names of compression and archive formats that cannot be restored. gzip and zip are supported, but
+/// not inside another archive.
 const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
-    (b"\x1f\x8b", "gzip"),
+    (GZIP_MAGIC, "gzip inside another format"),
     (b"-----BEG", "ASCII armor"),
     (b"\xfd7zXZ", "xz"),
     (b"BZh", "bzip2"),
-    (b"PK\x03\x04", "zip"),
+    (ZIP_MAGIC, "zip inside another format"),
     (b"\x04\x22\x4d\x18", "lz4"),
 ];
 
@@ -66,7 +70,7 @@ pub(super) async fn download_log_files(
 }
 
 /// Fails if `header`, the first bytes of `file`, indicate an unsupported compression or archive format.
-pub(super) fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> {
+fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> {
     let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| header.starts_with(with));
     packed.map_or(Ok(()), |(_, with)| {
         Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
@@ -83,11 +87,23 @@ pub(super) async fn download_to_staging<T>(
     name: &str,
     verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
 ) -> Result<T, FetchError> {
+    let chunks = unpack_stream(stream_raw_file(store, from), keys).await;
+    let chunks = chunks.map_err(|why| FetchError::from_unpack_error(from, why))?;
+    stage_snapshot(chunks, from, staging, name, verify).await
+}
+
+/// Saves `chunks`, the unpacked content of the file `from`, as `name` in `staging`. See [`download_to_staging`].
+pub(super) async fn stage_snapshot<T>(
+    mut chunks: ChunkStream,
+    from: &Path,
+    staging: &Arc<dyn ObjectStore>,
+    name: &str,
+    verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
+) -> Result<T, FetchError> {
     let written = |error| FetchError::Write(name.to_owned(), error);
     let mut writer = snapshot::multipart_writer(staging, &Path::from(name), 0);
     let copied = async {
         let read = |why| FetchError::from_unpack_error(from, why);
-        let mut chunks = unpack_stream(stream_raw_file(store, from), keys).await.map_err(read)?;
         let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
         while let Some(chunk) = chunks.try_next().await.map_err(read)? {
             if std::mem::take(&mut is_first) {

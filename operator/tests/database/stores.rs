@@ -264,6 +264,20 @@ async fn backups_are_idempotent_and_prune_legacy_prefixes() {
     }
 }
 
+async fn gzip(data: &[u8]) -> Vec<u8> {
+    let mut encoder = async_compression::futures::bufread::GzipEncoder::new(data);
+    let mut packed = Vec::new();
+    futures::AsyncReadExt::read_to_end(&mut encoder, &mut packed).await.expect("a gzip file");
+    packed
+}
+
+async fn zip(data: &[u8]) -> Vec<u8> {
+    let mut writer = async_zip::base::write::ZipFileWriter::new(Vec::new());
+    let entry = async_zip::ZipEntryBuilder::new("snapshot".into(), async_zip::Compression::Deflate);
+    writer.write_entry_whole(entry, data).await.expect("an entry");
+    writer.close().await.expect("a zip file")
+}
+
 #[tokio::test]
 #[expect(clippy::too_many_lines, reason = "tables of files and expected errors")]
 async fn plain_etcd_snapshots_can_be_restored() {
@@ -278,6 +292,9 @@ async fn plain_etcd_snapshots_can_be_restored() {
         ("Büro/changed.db", changed),
         ("Büro/cut.db", snapshot[..snapshot.len() / 2 + 7].to_vec()),
         ("Büro/packed.db.gz", [b"\x1f\x8b\x08", snapshot.as_slice()].concat()),
+        ("Büro/packed.db.xz", [b"\xfd7zXZ", snapshot.as_slice()].concat()),
+        ("Büro/Full-00000000-00000099.gz", gzip(&snapshot).await),
+        ("Büro/on-demand-server-1.zip", zip(&snapshot).await),
         ("Büro/notes.txt", vec![b'x'; 4096]),
         ("Büro/empty.db", Vec::new()),
     ] {
@@ -302,6 +319,8 @@ async fn plain_etcd_snapshots_can_be_restored() {
         "Büro/etcd/Montag #1.db",
         "pvc://c/Büro/etcd/Montag #1.db",
         "member/snap/db",
+        "Full-00000000-00000099.gz",
+        "on-demand-server-1.zip",
     ] {
         let done = fetch(file, &[]).await.expect(file);
         assert_eq!(done["backup"]["revision"], answers.revision, "{file}");
@@ -313,7 +332,8 @@ async fn plain_etcd_snapshots_can_be_restored() {
     for (file, told) in [
         ("changed.db", "does not match its checksum"),
         ("cut.db", "the snapshot is truncated after"),
-        ("packed.db.gz", "unsupported format gzip: extract the snapshot"),
+        ("packed.db.gz", "failed to decrypt or decompress Büro/packed.db.gz"),
+        ("packed.db.xz", "unsupported format xz: extract the snapshot"),
         ("notes.txt", "not an etcd database"),
         ("empty.db", "Büro/empty.db is empty"),
         (

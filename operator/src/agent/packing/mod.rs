@@ -3,10 +3,12 @@
 //! Invariants: users can read every file without the operator, with `age -d | zstd -d`. Files are streamed, so memory
 //! use is bounded. Encryption needs only public keys.
 
+mod foreign;
 mod identities;
 mod pack;
 mod unpack;
 
+pub(super) use foreign::{GZIP_MAGIC, ZIP_MAGIC, unpack_snapshot_file};
 pub(super) use identities::{DecryptionKeyError, DecryptionKeys, KeyFileError};
 pub(super) use pack::{CompressingEncryptor, Recipients, zstd_encoder};
 pub(super) use unpack::{

@@ -33,12 +33,24 @@ pub enum UnpackError {
     Damaged(#[source] io::Error),
     #[error("the file is truncated")]
     Cut,
+    /// The file unpacks to more than this many bytes.
+    #[error(
+        "it unpacks to more than the limit of {} MiB: raise spec.options.quotaBackendBytes, or \
+         upload the extracted snapshot", .0 >> 20
+    )]
+    TooLarge(u64),
+    /// A zip archive holds this number of files.
+    #[error("the zip archive has {0} files instead of one: upload the extracted snapshot")]
+    NotOneFile(usize),
+    #[error("the zip archive cannot be read ({0}): upload the extracted snapshot")]
+    Unsupported(async_zip::error::ZipError),
 }
 
 impl From<io::Error> for UnpackError {
-    /// Converts an I/O error from `age` to the `UnpackError` inside it, or else to a truncation or corruption error.
+    /// Converts an I/O error from a decoder to the error inside it, or else to a truncation or corruption error.
     fn from(error: io::Error) -> Self {
-        error.downcast().unwrap_or_else(|error| match error.kind() {
+        let inner = error.downcast().or_else(|error| error.downcast().map(Self::Store));
+        inner.unwrap_or_else(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => Self::Cut,
             _ => Self::Damaged(error),
         })
@@ -88,7 +100,7 @@ pub(in super::super) async fn decrypt_stream(
 }
 
 /// Returns whether `file` starts with `magic`, and a stream of the complete file.
-async fn stream_starts_with(
+pub(super) async fn stream_starts_with(
     file: ChunkStream,
     magic: &[u8],
 ) -> Result<(bool, ChunkStream), UnpackError> {
