@@ -65,6 +65,8 @@ pub struct History {
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
+    /// The times at which a read of a single-writer key, or a connection attempt of its client, failed.
+    pub read_and_connect_failures: Vec<Duration>,
     /// The highest revision that clients saw before this history began (for example, before a restore), or 0.
     pub after: i64,
     /// The time at which the clients started.
@@ -150,6 +152,13 @@ impl History {
             shared: (self.shared.len() - shared_unknown) as u64,
             shared_unknown: shared_unknown as u64,
         }
+    }
+
+    /// Counts the writes, reads and connection attempts of the single-writer keys' clients that failed since `from`.
+    #[must_use]
+    pub fn failed_requests_since(&self, from: Duration) -> usize {
+        let puts = self.puts.iter().filter(|put| put.acknowledged.is_none()).map(|put| &put.ended);
+        puts.chain(&self.read_and_connect_failures).filter(|at| **at >= from).count()
     }
 
     /// Returns the longest time without an acknowledged write between `from` and `to`.

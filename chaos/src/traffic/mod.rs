@@ -224,6 +224,7 @@ impl TrafficClient {
                     ClientRole::Reader => self.read(&mut connection, turn).await,
                 }
             } else {
+                self.history.lock().read_and_connect_failures.push(self.clock.elapsed());
                 next = Instant::now() + RETRY_DELAY;
             }
             // After a stall, resume the normal pace without a burst to catch up.
@@ -264,6 +265,7 @@ impl TrafficClient {
         let header = answer.as_ref().ok().and_then(|response| response.header());
         let (Ok(response), Some(header)) = (&answer, header) else {
             history.failed_reads += 1;
+            history.read_and_connect_failures.push(ended);
             return;
         };
         let found = response.kvs().first().map(|pair| (value_as_string(pair), pair.mod_revision()));

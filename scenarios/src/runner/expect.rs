@@ -85,6 +85,7 @@ impl ScenarioRun<'_> {
                 self.wait_for(expectation, within.duration(), named).await
             }
             Oracle { oracle, .. } => self.check_oracle_expectation(expectation, oracle).await,
+            FailedRequests { most } => self.check_failed_requests(expectation, *most),
             NoStall { longest } => self.check_no_write_stall(expectation, *longest),
             WritesReadable => self.check_writes_readable(expectation).await,
             OwnUntouched => self.check_user_objects_untouched(expectation).await,
@@ -313,6 +314,14 @@ impl ScenarioRun<'_> {
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
         Err(no_longer_holds_failure(expectation, &what))
+    }
+
+    fn check_failed_requests(&self, expectation: &Expectation, most: u32) -> StepResult {
+        let failed = self.current_history().failed_requests_since(self.step_began);
+        if failed <= most as usize {
+            return Ok(());
+        }
+        Err(no_longer_holds_failure(expectation, &format!("{failed} requests failed")))
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {

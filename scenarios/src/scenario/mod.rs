@@ -162,6 +162,8 @@ pub enum Expectation {
     BackupReadable,
     /// Since the step began, no gap between acknowledged writes has exceeded `longest`.
     NoStall { longest: Span },
+    /// At most this many client requests failed in the current step.
+    FailedRequests { most: u32 },
     /// Every write that was acknowledged so far can be read back.
     WritesReadable,
     /// All members have the same keys and revision history.
@@ -194,6 +196,7 @@ impl Expectation {
             | Self::StatusNames { within, .. } => within.duration(),
             Self::Stays { lasting, .. } => lasting.duration(),
             Self::NoStall { .. }
+            | Self::FailedRequests { .. }
             | Self::BackupReadable
             | Self::MomentReadable
             | Self::WritesReadable

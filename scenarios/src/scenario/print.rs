@@ -124,6 +124,7 @@ impl fmt::Display for Expectation {
             StatusNames { text, within } => {
                 write!(f, "expect the status mentions \"{text}\" within {within}")
             }
+            FailedRequests { most } => write!(f, "expect at most {most} failed requests"),
             NoStall { longest } => write!(f, "expect no write stalled longer than {longest}"),
             Oracle { oracle, within } => write!(f, "expect {oracle} within {within}"),
             WritesReadable => f.write_str("expect every acknowledged write is readable"),

@@ -99,7 +99,7 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
             let seed = text.parse().map(SlotValue::Seed);
             seed.map_err(|_| format!("`{text}` is not a number from 0 to {}", u64::MAX))
         }
-        "rate" => parse_number(text, 0, 10_000),
+        "rate" | "count" => parse_number(text, 0, 10_000),
         "keys" => parse_number(text, 1, 10_000),
         "mebibytes" => parse_number(text, 1, 65_536),
         "gibibytes" => parse_number(text, 1, 1024),
@@ -237,6 +237,7 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
         "ordinal" => "the number at the end of the pod's name",
         "seed" => "a seed",
         "rate" => "a number per second",
+        "count" => "a number of requests",
         "keys" => "a number of keys",
         "mebibytes" => "a number of mebibytes",
         "gibibytes" => "a number of gibibytes",

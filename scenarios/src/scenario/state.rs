@@ -224,7 +224,9 @@ impl ScenarioState {
             | Drilled { .. }
             | MomentStored { .. }
             | MomentReadable => self.validate_backup_expectation(expectation),
-            NoStall { .. } | WritesReadable => self.require_traffic_and_members(),
+            NoStall { .. } | FailedRequests { .. } | WritesReadable => {
+                self.require_traffic_and_members()
+            }
             SameData => {
                 let why = "there are no members to compare while the cluster is at size 0";
                 require_or_error(self.require_cluster()? > 0, why)

@@ -59,7 +59,9 @@ fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instructio
     let mut eased = Vec::new();
     match &mut expectation {
         // The score card reports both instead: the longest gap in writes, and whether `Available` was true.
-        Expectation::NoStall { .. } | Expectation::Condition { .. } => {
+        Expectation::NoStall { .. }
+        | Expectation::FailedRequests { .. }
+        | Expectation::Condition { .. } => {
             return wait_instead_of_expectation(&expectation).into_iter().collect();
         }
         Expectation::Members { within, .. }

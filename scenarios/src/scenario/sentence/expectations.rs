@@ -103,6 +103,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
         |values| only_duration_argument(values).map(|longest| Expectation::NoStall { longest }),
     ),
     expectation_with_args(
+        "expect at most <count> failed requests|request",
+        "in this step, no more reads, writes and connection attempts of clients failed than this",
+        |values| {
+            let [Number(most)] = values else { return None };
+            Some(Expectation::FailedRequests { most: *most })
+        },
+    ),
+    expectation_with_args(
         "expect the cluster recovers within <duration>",
         "all members agree on the membership and serve a new client; skipped if all data is lost \
          or the operator rejects the restore",
