@@ -96,6 +96,8 @@ pub struct ObservedCluster {
     pub memory_limit: Option<String>,
     /// The desired volume size of each member, as a Kubernetes quantity.
     pub volume_size: Option<String>,
+    /// The name of the StorageClass, if known.
+    pub storage_class: Option<String>,
     pub observed_generation: Option<i64>,
     /// The number of ready members according to the status.
     pub ready: u32,
@@ -154,6 +156,8 @@ pub struct ObservedPod {
     pub memory_limit: Option<String>,
     /// The volume size, as a Kubernetes quantity; `None` if it could not be observed.
     pub volume_size: Option<String>,
+    /// The name of the StorageClass, if known.
+    pub storage_class: Option<String>,
     /// Whether the pod's PVC is being deleted, so that its data will be lost with the pod.
     pub volume_going: bool,
     /// Whether any of the pod's containers is running.

@@ -32,7 +32,7 @@ impl Observation {
         Ok(())
     }
 
-    /// Checks that every pod has the memory limit and volume size from the spec, and that no PVC is being deleted.
+    /// Checks that every pod has the memory limit and the volume from the spec, and that no PVC is being deleted.
     fn check_pods_match_spec(&self, resource: &ObservedCluster) -> Result<(), String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
         for pod in &self.pods {
@@ -42,6 +42,10 @@ impl Observation {
             }
             if pod.volume_going {
                 return Err(format!("the PVC of {} is terminating", pod.name));
+            }
+            let classes = pod.storage_class.as_ref().zip(resource.storage_class.as_ref());
+            if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
+                return Err(format!("{} has StorageClass {class}, expected {desired}", pod.name));
             }
             let (size, desired) = (&pod.volume_size, &resource.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {

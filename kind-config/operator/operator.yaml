@@ -38,7 +38,10 @@ rules:
     verbs: [patch]
   - apiGroups: [apps]
     resources: [statefulsets]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete] # delete: to change the immutable volume claim template
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices] # to see that a member has left the client Service
+    verbs: [list]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch]

@@ -158,6 +158,7 @@ fn to_model_action(action: &Action) -> ModelAction {
         Action::WakeKubelet { .. }
         | Action::UpdateImage { .. }
         | Action::GrowVolume { .. }
+        | Action::RecreateStatefulSet { .. }
         | Action::KeepVolume { .. }
         | Action::UpdatePeerUrl { .. }
         | Action::Defragment { .. }

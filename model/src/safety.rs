@@ -159,9 +159,10 @@ fn check_removal(world: &World, slot: u8, why: RemovalReason) -> Result<(), Brok
         RemovalReason::DataLost(_) if has_data => Err(BrokenRule::RemovedWithData(slot)),
         RemovalReason::DataLost(_) => Ok(()),
         RemovalReason::ScaleDown if voters > usize::from(world.kube.size) => Ok(()),
-        RemovalReason::ScaleDown | RemovalReason::LearnerLate | RemovalReason::LearnerMisled => {
-            Err(BrokenRule::RemovedUnasked(slot))
-        }
+        RemovalReason::ScaleDown
+        | RemovalReason::VolumeOutdated
+        | RemovalReason::LearnerLate
+        | RemovalReason::LearnerMisled => Err(BrokenRule::RemovedUnasked(slot)),
     }
 }
 

@@ -104,6 +104,8 @@ impl PlannerTranslator {
                 owned: true,
                 rendering: 0,
                 asks_for_restarts: false,
+                has_serving_label: false,
+                claim_template: None,
                 image: None,
             }),
             config: self.config_files(view),
@@ -349,6 +351,7 @@ fn pod_view(view: &OperatorView, slot: usize) -> Option<PodView> {
         misconfigured: false,
         restart_asked: false,
         is_served: false,
+        serving_label: None,
     })
 }
 

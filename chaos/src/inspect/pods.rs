@@ -63,6 +63,9 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
         created: pod.metadata.creation_timestamp.as_ref().map(|at| at.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         memory_limit: memory_limit(pod),
+        storage_class: first_mounted_pvc(pod, claims)
+            .flatten()
+            .and_then(|it| it.spec.as_ref()?.storage_class_name.clone()),
         volume_size: first_mounted_pvc(pod, claims).flatten().and_then(volume_size),
         volume_going: first_mounted_pvc(pod, claims).is_some_and(|claim| {
             claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())

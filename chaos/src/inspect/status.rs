@@ -70,6 +70,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
         // The version may have a leading `v`, like an image tag.
         version: string_or_empty(&spec["version"]).trim_start_matches('v').to_owned(),
         memory_limit: optional_string(&spec["resources"]["limits"]["memory"]),
+        storage_class: optional_string(&spec["storage"]["storageClassName"]),
         volume_size: optional_string(&spec["storage"]["size"]),
         observed_generation: status["observedGeneration"].as_i64(),
         ready: number(&status["readyReplicas"]),

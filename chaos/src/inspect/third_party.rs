@@ -32,6 +32,7 @@ pub(super) fn parse_with_adapter(
         version: version.trim_start_matches('v').to_owned(),
         memory_limit: text(&read.memory),
         volume_size: text(&read.volume),
+        storage_class: None,
         observed_generation: generation.map_or(Some(usual.generation), |it| it.eval_int(&object)),
         drilled: None,
         awaits_approval: false,

@@ -92,6 +92,15 @@ pub(super) fn remove_member_on_volume_resize(seen: &ObservedObjects) -> Option<E
     Some(ExtraAction::RemoveMember(object_name(small).to_owned()))
 }
 
+pub(super) fn remove_member_on_class_change(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let desired = seen.cluster["spec"]["storage"]["storageClassName"].as_str()?;
+    let has_other_class = |pod: &&Arc<Value>| {
+        pvc_of_pod(seen, pod).is_some_and(|it| it["spec"]["storageClassName"] != desired)
+    };
+    let outdated = member_pods(seen).find(has_other_class)?;
+    Some(ExtraAction::RemoveMember(object_name(outdated).to_owned()))
+}
+
 pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAction> {
     let changed = seen.cluster["metadata"]["generation"].as_i64() > Some(1);
     (changed && !is_terminating(&seen.cluster)).then_some(ExtraAction::MakeAnew)

@@ -278,6 +278,19 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Besides(extra_action_rules::remove_member_on_volume_resize),
     },
     PlantedBug {
+        name: "remove-to-change-class",
+        story: "changes the StorageClass by removing each member before adding its replacement",
+        calls: NO_CALLS,
+        how: Besides(extra_action_rules::remove_member_on_class_change),
+    },
+    PlantedBug {
+        name: "claim-template-is-kept",
+        story: "keeps the immutable volume claim template, so the StorageClass never changes \
+             (etcd-druid #481)",
+        calls: &["DELETE statefulsets"],
+        how: PretendAfter(0),
+    },
+    PlantedBug {
         name: "made-anew",
         story: "deletes and recreates the EtcdCluster when its spec changes",
         calls: NO_CALLS,

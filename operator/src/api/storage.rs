@@ -13,11 +13,13 @@ use super::{PodMetadata, schema};
 pub struct Storage {
     /// Size of each volume. It can be increased if the StorageClass allows volume expansion. After an increase, members
     /// restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set.
+    /// After a decrease, the operator replaces the members one at a time, if the database fits.
     #[serde(default = "default_storage_size")]
     #[schemars(schema_with = "schema::quantity")]
     pub size: Quantity,
 
-    /// StorageClass of the volumes. Defaults to the default StorageClass. It cannot be changed later.
+    /// StorageClass of the volumes. Defaults to the default StorageClass. After a change, the operator replaces the
+    /// members one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
 

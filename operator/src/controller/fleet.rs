@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::reconcile_state::ReconcileRound;
 use crate::{
     backup::{Schedule, due_backup},
-    execute::ActionOutcome,
+    execute::{ActionOutcome, DeferReason},
     memory::RestartedMember,
     observe::{Observed, PodView},
     plan::{
@@ -105,12 +105,14 @@ impl ReconcileRound<'_> {
         Some(PlannedRestart { member, is_slot_new })
     }
 
-    /// Keeps the slot if the restart happened. A PodDisruptionBudget or an admission webhook may have blocked it.
+    /// Keeps the slot if the restart happened or its drain has begun. A PodDisruptionBudget or a webhook may block it.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
+        let is_draining =
+            matches!(outcome, ActionOutcome::NotNow { why: DeferReason::Draining { .. }, .. });
         if matches!(outcome, ActionOutcome::Done(_)) {
             rollout.set_restarted_member(&key, Some(restart.member));
-        } else if restart.is_slot_new {
+        } else if restart.is_slot_new && !is_draining {
             rollout.release(&key);
         }
     }

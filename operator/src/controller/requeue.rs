@@ -90,6 +90,9 @@ impl ReconcileRound<'_> {
             (ActionOutcome::NotNow { why: DeferReason::VolumeNotGrown(_), .. }, _) => {
                 return NextRoundTiming::In(longest);
             }
+            (ActionOutcome::NotNow { why: DeferReason::Draining { retry_in }, .. }, _) => {
+                return NextRoundTiming::In(*retry_in);
+            }
             (ActionOutcome::NotNow { action, why }, _) => format!("{action} {}", why.label()),
             (ActionOutcome::Nothing, Some(waiting)) => waiting.reason().to_owned(),
         };

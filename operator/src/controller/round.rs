@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     api::{EtcdClusterStatus, MemberStatus},
-    execute::{ActionOutcome, Executor, TaskResult, WriteFailed, with_task_results},
+    execute::{ActionOutcome, DeferReason, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, LiveObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
     report,
@@ -188,6 +188,7 @@ impl ReconcileRound<'_> {
                 done => done?,
             }
         }
+        executor.undrain_members(plan, observed).await;
         // The rejected object may belong to the member that is being removed.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
         let is_rejected = |failed: &WriteFailed| failed.permanent_rejection().is_some();
@@ -225,7 +226,8 @@ impl ReconcileRound<'_> {
         let (began, metrics) = (Instant::now(), &self.context.options.metrics);
         let outcome = executor.execute_action(plan, observed).await?;
         match &outcome {
-            ActionOutcome::Nothing => {}
+            ActionOutcome::Nothing
+            | ActionOutcome::NotNow { why: DeferReason::Draining { .. }, .. } => {}
             ActionOutcome::Done(action) => {
                 metrics.record_action(action.event_reason(), began.elapsed());
                 events::report_action(self.context, self.cluster, self.desired, action).await;

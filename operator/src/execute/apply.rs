@@ -1,5 +1,5 @@
-//! Applies the cluster's Services, PodDisruptionBudget, NetworkPolicy, ConfigMap and StatefulSet, and sets PVC
-//! ownership.
+//! Applies the cluster's Services, PodDisruptionBudget, NetworkPolicy, ConfigMap and StatefulSet, and creates
+//! missing PVCs.
 //!
 //! Invariants:
 //! - An object is written only if it has drifted, and never if it belongs to another owner.
@@ -31,18 +31,16 @@ use tokio::sync::OnceCell;
 
 use super::{Executor, ObservedVersion, WriteFailed, create_from_json, new_write_error};
 use crate::{
-    api::{DesiredStateVersion, EtcdClusterStatus, PeerConnections, RetentionPolicy},
+    api::{DesiredStateVersion, RetentionPolicy},
     k8s::{object::NamespacedResource, quantity},
     observe,
     observe::{LiveObjects, Observed, UnownedObject},
-    plan::Plan,
+    plan::{Plan, must_select_by_serving_label},
     resources,
     resources::network_policy::network_policy_for_operator,
     resources::{
-        FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift,
-        member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
-        member_config, services, stateful_set,
-        stateful_set::RENDERING_VERSION,
+        FIELD_MANAGER, LAST_VALID_SPEC_ANNOTATION, drift, member_config, pod, services,
+        stateful_set, stateful_set::RENDERING_VERSION,
     },
 };
 
@@ -65,11 +63,6 @@ fn claim_template(live: &LiveObjects) -> Option<&PersistentVolumeClaim> {
     spec.volume_claim_templates.as_ref()?.first()
 }
 
-fn pvc_records_peer_tls(claim: &PersistentVolumeClaim) -> bool {
-    let data = claim.annotations().get(MEMBER_ANNOTATION);
-    data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
-}
-
 fn claim_template_size(live: &LiveObjects) -> Option<&Quantity> {
     observe::requested_size(claim_template(live)?)
 }
@@ -88,7 +81,8 @@ impl Executor<'_> {
         if plan.config.is_none() && plan.replicas.is_none() {
             return Ok(());
         }
-        let fingerprint = self.hash_apply_inputs(plan, live);
+        let is_draining = must_select_by_serving_label(observed);
+        let fingerprint = self.hash_apply_inputs(plan, is_draining, live);
         if self.memory.are_objects_known_in_sync(self.cluster, fingerprint) {
             return Ok(());
         }
@@ -98,20 +92,21 @@ impl Executor<'_> {
             unowned: &observed.strangers,
             is_latest: OnceCell::new(),
         };
-        if self.apply_drifted_objects(plan, live, &basis).await? {
+        if self.apply_drifted_objects(plan, is_draining, live, &basis).await? {
             self.memory.record_objects_in_sync(self.cluster, fingerprint);
         }
         Ok(())
     }
 
     /// Hashes all inputs of the applied objects, including the `resourceVersion` of each live object.
-    fn hash_apply_inputs(&self, plan: &Plan, live: &LiveObjects) -> u64 {
+    fn hash_apply_inputs(&self, plan: &Plan, is_draining: bool, live: &LiveObjects) -> u64 {
         let mut hasher = DefaultHasher::new();
         DesiredStateVersion::from_cluster(self.cluster).hash(&mut hasher);
         // The template also depends on more than the spec, such as the trusted CAs.
         self.desired.template_hash.hash(&mut hasher);
         (&plan.config, plan.replicas, plan.protected_voters, plan.keeps_template).hash(&mut hasher);
-        (live.policy.is_some(), self.desired.has_others).hash(&mut hasher);
+        (live.policy.is_some(), self.desired.has_others, is_draining, plan.shrinks_volumes)
+            .hash(&mut hasher);
         let mut see = |metadata: Option<&ObjectMeta>| {
             let version = metadata.map(|it| (&it.uid, &it.resource_version));
             version.hash(&mut hasher);
@@ -129,12 +124,15 @@ impl Executor<'_> {
     async fn apply_drifted_objects(
         &self,
         plan: &Plan,
+        is_draining: bool,
         live: &LiveObjects,
         basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
-        for service in [services::peer_service(desired), services::client_service(desired)] {
+        let client_service =
+            if is_draining { services::draining_client_service } else { services::client_service };
+        for service in [services::peer_service(desired), client_service(desired)] {
             match self.apply_service(&service, live, basis).await {
                 // Report a rejected Service only after all other objects have been applied.
                 Err(failed) if failed.permanent_rejection().is_some() => refused = Some(failed),
@@ -158,10 +156,10 @@ impl Executor<'_> {
         }
         if let Some(replicas) = plan.replicas {
             let deletes_pvcs = desired.retention == RetentionPolicy::Delete;
-            if self.is_claim_template_too_small(live) || deletes_pvcs {
+            if self.is_claim_template_too_small(plan, live) || deletes_pvcs {
                 self.create_missing_pvcs(plan, live, basis).await?;
             }
-            as_is &= self.apply_stateful_set(replicas, plan.keeps_template, live, basis).await?;
+            as_is &= self.apply_stateful_set(replicas, plan, live, basis).await?;
         }
         refused.map_or(Ok(as_is), Err)
     }
@@ -243,7 +241,7 @@ impl Executor<'_> {
     async fn apply_stateful_set(
         &self,
         replicas: u32,
-        keeps_template: bool,
+        plan: &Plan,
         live: &LiveObjects,
         basis: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
@@ -252,13 +250,16 @@ impl Executor<'_> {
             return Ok(true);
         }
         let is_newer = |set: &StatefulSet| stateful_set::rendering_version(set) > RENDERING_VERSION;
-        if let Some(set) = set.filter(|set| keeps_template || is_newer(set)) {
+        if let Some(set) = set.filter(|set| plan.keeps_template || is_newer(set)) {
             return self.scale_stateful_set(set, replicas, basis).await;
         }
-        let size = &self.desired.storage_size;
+        let size = self.new_volume_size(plan, live);
         let mut rendered = stateful_set::stateful_set(self.desired, replicas, size);
         if let Some(template) = claim_template(live) {
             rendered["spec"]["volumeClaimTemplates"] = json!([template]);
+        }
+        if self.has_sleep_hooks().await? {
+            pod::add_pre_stop_sleep(&mut rendered["spec"]["template"]);
         }
         // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
         if set.is_none() && !self.live_spec_matches().await? {
@@ -272,6 +273,20 @@ impl Executor<'_> {
             Some(set) => self.remove_manual_additions(set, &rendered).await,
             None => Ok(as_is),
         }
+    }
+
+    /// Whether the API server accepts the `sleep` action in lifecycle hooks. Before Kubernetes 1.30, it drops the action
+    /// and then rejects the empty hook. The etcd image has no `sleep` program to run instead.
+    async fn has_sleep_hooks(&self) -> Result<bool, WriteFailed> {
+        let ask = || async {
+            match self.backend.kube.apiserver_version().await {
+                // Some providers append a `+`.
+                Ok(it) => Ok(it.minor.trim_end_matches('+').parse().is_ok_and(|it: u32| it >= 30)),
+                Err(kube::Error::Api(it)) if [403, 404].contains(&it.code) => Ok(false),
+                Err(source) => Err(new_write_error("read", "path", "/version".to_owned(), source)),
+            }
+        };
+        self.memory.has_sleep_hooks.get_or_try_init(ask).await.copied()
     }
 
     /// Sets the StatefulSet's replicas without changing its pod template. Used if a newer operator release rendered the
@@ -302,17 +317,15 @@ impl Executor<'_> {
         scaled.await.map(|_| false)
     }
 
-    fn is_claim_template_too_small(&self, live: &LiveObjects) -> bool {
-        let size = self.new_volume_size(live.claims.values());
+    fn is_claim_template_too_small(&self, plan: &Plan, live: &LiveObjects) -> bool {
+        let size = self.new_volume_size(plan, live);
         claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
     }
 
-    /// Returns the size for a new PVC: the largest of the spec's size and the `existing` PVCs' sizes. The user may have
-    /// reduced the size in the spec, but the new member must still fit a copy of the existing database.
-    fn new_volume_size<'a>(
-        &'a self,
-        existing: impl Iterator<Item = &'a PersistentVolumeClaim>,
-    ) -> &'a Quantity {
+    /// Returns the size for a new PVC: the largest of the spec's size and the existing PVCs' sizes, so that the new
+    /// member fits a copy of the database. The existing PVCs do not count if the plan replaces them with smaller ones.
+    fn new_volume_size<'a>(&'a self, plan: &Plan, live: &'a LiveObjects) -> &'a Quantity {
+        let existing = live.claims.values().filter(|_| !plan.shrinks_volumes);
         let sizes = existing.filter_map(observe::minimum_pvc_size);
         sizes.fold(&self.desired.storage_size, quantity::max_quantity)
     }
@@ -337,7 +350,7 @@ impl Executor<'_> {
         let class =
             claim_template(live).and_then(|it| it.spec.as_ref()?.storage_class_name.clone());
         let class = claim_template(live).map(|_| &class);
-        let size = self.new_volume_size(live.claims.values());
+        let size = self.new_volume_size(plan, live);
         try_join_all(missing.into_iter().map(|name| self.create_pvc(name, class, size))).await?;
         Ok(())
     }
@@ -353,6 +366,8 @@ impl Executor<'_> {
         let mut claim = stateful_set::claim_with_owner_reference(self.desired, name.clone(), size);
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
+            claim["metadata"]["annotations"][stateful_set::CREATED_FOR_ANNOTATION] =
+                json!(stateful_set::volume_request_key(class.as_deref(), size));
         }
         self.create_object::<PersistentVolumeClaim>(name, claim).await
     }
@@ -364,90 +379,6 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let created = create_from_json::<K>(&self.namespaced_api(), object).await;
         created.map_err(|source| new_write_error("create", &K::kind(&()), name, source))
-    }
-
-    /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
-    /// because the user may delete the cluster right after changing the policy.
-    ///
-    /// An owner reference is removed immediately, but added only once the PVC is bound. Adding it sooner would conflict
-    /// with the write by which Kubernetes' volume controller binds the PVC. That controller retries only at its next
-    /// resync, up to 15 s later (seen on Kubernetes 1.34).
-    ///
-    /// # Errors
-    /// [`WriteFailed`]. If the update of one PVC is rejected, the other PVCs are updated before the error is returned.
-    pub async fn reconcile_pvc_ownership(
-        &self,
-        live: &LiveObjects,
-        status: &EtcdClusterStatus,
-    ) -> Result<(), WriteFailed> {
-        let identity = &self.desired.identity;
-        // Use the last written status, not the current observation, which varies with the members' responses.
-        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
-        let data_of = |claim: &PersistentVolumeClaim| {
-            let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
-            let data = MemberAnnotation {
-                cluster: status.cluster_id.clone()?,
-                member: member.id.clone(),
-                claim: claim.metadata.uid.clone()?,
-                version: member.version.clone()?,
-                // An older CRD prunes `status.tls`.
-                over_tls: over_tls
-                    .unwrap_or_else(|| self.desired.tls.is_some() && pvc_records_peer_tls(claim)),
-            };
-            Some(data.to_string())
-        };
-        let delete = self.desired.retention == RetentionPolicy::Delete;
-        let mut refused = None;
-        for (ordinal, claim) in &live.claims {
-            let is_owned = observe::is_owned_by(claim, &identity.uid);
-            let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
-            let is_marked = stateful_set::has_desired_metadata(claim, &self.desired.claims);
-            let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
-            let terminating = claim.metadata.deletion_timestamp.is_some();
-            let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
-            let member = data_of(claim).or_else(|| recorded.clone());
-            let as_is = is_owned == delete && is_marked && member == recorded;
-            // For a paused cluster, only remove owner references so that volumes are retained.
-            let is_left_alone = self.desired.paused && (delete || !is_owned);
-            if as_is || may_wait || terminating || is_left_alone || !self.is_spec_current().await? {
-                continue;
-            }
-            let written = if is_owned && !delete {
-                self.remove_owner_reference(claim).await
-            } else {
-                let name = identity.pvc_name(*ordinal);
-                let rendered =
-                    stateful_set::claim_ownership_patch(self.desired, &name, member.as_deref());
-                self.server_side_apply(Some(claim), &rendered).await
-            };
-            match written {
-                Err(failed) if failed.non_transient_error().is_some() => {
-                    refused = refused.or(Some(failed))
-                }
-                written => written?,
-            }
-        }
-        refused.map_or(Ok(()), Err)
-    }
-
-    /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
-    /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
-    async fn remove_owner_reference(
-        &self,
-        claim: &PersistentVolumeClaim,
-    ) -> Result<(), WriteFailed> {
-        let uid = &self.desired.identity.uid;
-        let owners = claim.owner_references().iter();
-        let remaining: Vec<_> = owners.filter(|owner| owner.uid != *uid).collect();
-        let change = json!({"metadata": {
-            "uid": claim.uid(),
-            "resourceVersion": claim.resource_version(),
-            "ownerReferences": remaining,
-        }});
-        let (name, what) = (claim.name_any(), "the volume claim");
-        self.patch_if_unchanged::<PersistentVolumeClaim>(name, Patch::Merge, change, what)
-            .await
-            .map(drop)
     }
 
     /// Applies `rendered` if the live object has drifted from it. Returns `true` if no write was needed.
@@ -496,7 +427,7 @@ impl Executor<'_> {
 
     /// Applies `rendered` with server-side apply. Skips the write if it was just made and is not in the cache yet. If
     /// the cached object `live` has since been deleted, does not recreate it, as the EtcdCluster may be gone too.
-    async fn server_side_apply<K: NamespacedResource>(
+    pub(super) async fn server_side_apply<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,

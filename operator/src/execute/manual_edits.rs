@@ -61,7 +61,7 @@ impl Executor<'_> {
         {
             return Ok(true);
         }
-        let Some(made) = self.dry_run_create::<K>(desired).await else { return Ok(true) };
+        let Ok(made) = self.dry_run_create::<K>(desired).await else { return Ok(true) };
         let usual = pod_spec_or_ports(&made);
         let is_template = !desired["spec"]["template"].is_null();
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
@@ -131,16 +131,18 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns the object as the API server would create it, using a dry run. `None` if the request fails.
-    async fn dry_run_create<K: NamespacedResource>(&self, desired: &Value) -> Option<Value> {
-        let mut another = desired.clone();
-        let metadata = another["metadata"].as_object_mut()?;
-        let name = metadata.remove("name")?;
-        metadata.insert("generateName".to_owned(), name);
-        let another: K = serde_json::from_value(another).ok()?;
+    /// Returns the object as the API server would create it under another name, using a dry run.
+    pub(super) async fn dry_run_create<K: NamespacedResource>(
+        &self,
+        desired: &Value,
+    ) -> kube::Result<Value> {
+        let mut another: K =
+            serde_json::from_value(desired.clone()).map_err(kube::Error::SerdeError)?;
+        let metadata = another.meta_mut();
+        metadata.generate_name = metadata.name.take();
         let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
         let made = self.namespaced_api::<K>().create(&params, &another).await;
-        made.ok().map(|made| json!(made))
+        made.map(|made| json!(made))
     }
 }
 

@@ -11,7 +11,9 @@
 
 mod apply;
 mod backup;
+mod claim_ownership;
 mod create;
+mod drain;
 mod manual_edits;
 mod outcome;
 mod preconditions;
@@ -109,8 +111,7 @@ impl Executor<'_> {
             }
             Action::RestartPod { ordinal, uid, why } => {
                 let pod = pod(ordinal, uid);
-                let checks = action.preconditions(observed);
-                match self.check_preconditions(checks, Instant::now(), observed).await? {
+                match self.prepare_action(&action, Instant::now(), observed).await? {
                     Ok(()) => self.restart_pod(*ordinal, pod, *why, plan, observed).await?,
                     Err(why) => Err(why),
                 }
@@ -128,6 +129,10 @@ impl Executor<'_> {
             Action::KeepVolume { ordinal, uid, volume } => {
                 self.retain_volume(*ordinal, claim(ordinal, uid), volume).await?
             }
+            Action::RecreateStatefulSet { uid } => {
+                let version = observed.stateful_set.as_ref().map(|it| &it.revision);
+                self.orphan_stateful_set(ObservedVersion::new(uid, version)).await?
+            }
             _ => self.execute_etcd_action(&action, observed).await?,
         };
         Ok(match result {
@@ -142,11 +147,24 @@ impl Executor<'_> {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        let checks = action.preconditions(observed);
-        Ok(match self.check_preconditions(checks, began, observed).await? {
+        Ok(match self.prepare_action(action, began, observed).await? {
             Ok(()) => self.send_action_to_member(&member, action).await,
             Err(why) => Err(why),
         })
+    }
+
+    /// Checks the action's preconditions, and drains the member that it stops. A finished drain makes no request, so the
+    /// preconditions are still the last thing that the operator reads before it acts.
+    async fn prepare_action(
+        &self,
+        action: &Action,
+        since: Instant,
+        observed: &Observed,
+    ) -> StepResult {
+        match self.check_preconditions(action.preconditions(observed), since, observed).await? {
+            Ok(()) => self.drain_member(action, observed).await,
+            deferred => Ok(deferred),
+        }
     }
 
     async fn send_action_to_member(
@@ -178,6 +196,7 @@ impl Executor<'_> {
             | UpdateImage { .. }
             | WakeKubelet { .. }
             | KeepVolume { .. }
+            | RecreateStatefulSet { .. }
             | GrowVolume { .. } => {}
         }
         Ok(())

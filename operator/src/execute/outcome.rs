@@ -3,6 +3,8 @@
 //! Invariants: an etcd error or a failed precondition defers the action, which is retried. Only a failed Kubernetes
 //! request fails the reconcile.
 
+use std::time::Duration;
+
 use crate::{
     error::permanent_rejection,
     etcd::EtcdCallError,
@@ -58,6 +60,9 @@ pub enum DeferReason {
     /// The PodDisruptionBudget currently allows no eviction.
     #[error("{0} (another pod of this cluster has just been evicted, or is not ready yet)")]
     BudgetSpent(String),
+    /// The member is leaving the client Service.
+    #[error("the member is leaving the client Service first, so that clients reconnect to others")]
+    Draining { retry_in: Duration },
     /// The named object has changed since it was observed.
     #[error("{0} has changed since it was read; the next reconcile reads it again")]
     Stale(&'static str),
@@ -75,6 +80,7 @@ impl DeferReason {
             Self::Unproven { .. } => "LossUnproven",
             Self::NodeClosed(_) => "NodeUnschedulable",
             Self::BudgetSpent(_) => "DisruptionBudgetSpent",
+            Self::Draining { .. } => "MemberDraining",
             Self::Stale(_) => "StaleRead",
         }
     }

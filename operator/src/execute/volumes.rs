@@ -1,12 +1,15 @@
 //! Deletes, retains and expands members' PVCs. Each change applies only to the observed version of the PVC.
 
 use k8s_openapi::{
-    api::core::v1::{PersistentVolume, PersistentVolumeClaim},
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{PersistentVolume, PersistentVolumeClaim},
+    },
     apimachinery::pkg::api::resource::Quantity,
 };
 use kube::{
     Api,
-    api::{Patch, PatchParams},
+    api::{DeleteParams, Patch, PatchParams},
 };
 use serde_json::Value;
 
@@ -24,6 +27,25 @@ impl Executor<'_> {
     pub(super) async fn delete_claim(&self, ordinal: u32, seen: ObservedVersion<'_>) -> StepResult {
         let name = self.desired.identity.pvc_name(ordinal);
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the volume claim").await
+    }
+
+    /// Deletes the StatefulSet and leaves its pods running, so that it can be created with a new volume claim template.
+    /// First checks that Kubernetes would accept the new one. A quota does not count, because the deletion frees it.
+    pub(super) async fn orphan_stateful_set(&self, seen: ObservedVersion<'_>) -> StepResult {
+        let (desired, name) = (self.desired, self.desired.identity.name.clone());
+        let next = stateful_set::stateful_set(desired, desired.size, &desired.storage_size);
+        match self.dry_run_create::<StatefulSet>(&next).await {
+            Err(kube::Error::Api(status)) if status.message.contains("exceeded quota") => {}
+            Err(source) => return Err(new_write_error("create", "StatefulSet", name, source)),
+            Ok(_) => {}
+        }
+        self.delete_with_params::<StatefulSet>(
+            name,
+            seen,
+            DeleteParams::orphan(),
+            "the StatefulSet",
+        )
+        .await
     }
 
     /// Preserves a member's data. First sets the PV's reclaim policy to `Retain`, then annotates the PVC as retained.

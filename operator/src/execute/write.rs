@@ -94,12 +94,22 @@ impl Executor<'_> {
         seen: ObservedVersion<'_>,
         what: &'static str,
     ) -> StepResult {
+        self.delete_with_params::<K>(name, seen, DeleteParams::default(), what).await
+    }
+
+    pub(super) async fn delete_with_params<K: NamespacedResource>(
+        &self,
+        name: String,
+        seen: ObservedVersion<'_>,
+        params: DeleteParams,
+        what: &'static str,
+    ) -> StepResult {
         if self.is_version_stale::<K>(&name, seen.version) {
             return Ok(Err(DeferReason::Stale(what)));
         }
         let (uid, resource_version) = (Some(seen.uid.to_owned()), Some(seen.version.to_owned()));
         let preconditions = Some(Preconditions { uid, resource_version });
-        let params = DeleteParams { preconditions, ..DeleteParams::default() };
+        let params = DeleteParams { preconditions, ..params };
         let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
         self.handle_write_response("delete", name, seen.version, deleted, what)

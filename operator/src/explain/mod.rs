@@ -347,7 +347,9 @@ fn skipped_check_notes(
     desired: &Desired,
     observed: &Observed,
 ) -> impl Iterator<Item = &'static str> {
-    let is_outdated = observed.pods.values().any(|pod| pod.rendering < RENDERING_VERSION);
+    let is_outdated = observed.pods.values().any(|pod| {
+        pod.rendering < RENDERING_VERSION && pod.template.as_ref() != Some(&desired.template_hash)
+    });
     let is_one_corrupt = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
     let notes = [
         (

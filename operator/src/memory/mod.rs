@@ -9,6 +9,7 @@
 //! | [`backoff`] | how long the cluster has been waiting for the same thing |
 //! | [`compaction`] | when a database's in-use size last decreased |
 //! | [`corruption`] | which members' data differs, after a CORRUPT alarm |
+//! | [`drain`] | when a member left the client Service |
 //! | [`certificates`] | the cluster's certificates, reread when their Secrets change |
 //! | [`users`] | when etcd's users and roles were last checked |
 //! | [`fleet_rollout`] | which clusters are restarting for a new operator release |
@@ -18,6 +19,7 @@ mod backoff;
 mod certificates;
 mod compaction;
 mod corruption;
+mod drain;
 mod fleet_rollout;
 mod rejected_write;
 mod status;
@@ -37,6 +39,7 @@ use kube::{
     ResourceExt,
     runtime::reflector::{ObjectRef, Store},
 };
+use tokio::sync::OnceCell;
 
 pub use crate::compat::memory::*;
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
@@ -47,6 +50,8 @@ pub struct ReconcileMemory {
     /// The state of each cluster, boxed to save memory, because about half of a `BTreeMap`'s slots are empty.
     clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
     pub(crate) rollout: FleetRollout,
+    /// Whether the API server accepts the `sleep` action in a `preStop` hook, once the operator has asked.
+    pub(crate) has_sleep_hooks: OnceCell<bool>,
 }
 
 #[derive(Default)]
@@ -60,6 +65,7 @@ struct ClusterMemory {
     compaction: compaction::CompactionTracker,
     corruption: Option<Box<corruption::CachedCorruptionVerdict>>,
     rejected: Option<Box<rejected_write::RejectedWrite>>,
+    drain: Option<Box<drain::DrainProgress>>,
 }
 
 impl ReconcileMemory {
@@ -70,7 +76,7 @@ impl ReconcileMemory {
     }
 
     pub(crate) fn with_rollout(alive: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
-        Self { alive, clusters: Mutex::default(), rollout }
+        Self { alive, clusters: Mutex::default(), rollout, has_sleep_hooks: OnceCell::new() }
     }
 
     /// Drops the state of a cluster that was deleted or has moved to another shard.

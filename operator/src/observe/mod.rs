@@ -240,6 +240,8 @@ pub struct PodView {
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
+    /// The value of the serving label, which is `false` during a drain. Pods from earlier releases have none.
+    pub serving_label: Option<bool>,
 }
 
 impl PodView {
@@ -302,6 +304,8 @@ pub struct ClaimView {
     pub first_seed: Option<String>,
     /// The `seed-limit` annotation: the reduced size to bootstrap with, because some initial members could not start.
     pub seed_limit: Option<String>,
+    /// The StorageClass and size that the operator asked for when the PVC was created, unless it was resized since.
+    pub created_for: Option<String>,
 }
 
 /// How the operator keeps the data of a member that was dropped when the cluster was rebuilt after losing quorum.
@@ -347,6 +351,10 @@ pub struct StatefulSetView {
     pub rendering: u32,
     /// Whether the restart annotation is in the pod template. If so, every pod inherits it and it triggers no restart.
     pub asks_for_restarts: bool,
+    /// Whether the pod template has the serving label, which a drain depends on.
+    pub has_serving_label: bool,
+    /// The volume claim template.
+    pub claim_template: Option<ClaimView>,
 }
 
 /// etcd's member list, or the reason why it is unknown.

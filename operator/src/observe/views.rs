@@ -27,13 +27,14 @@ use crate::{
     resources::{
         member_annotation::MEMBER_ANNOTATION,
         pod::{
-            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, RESYNC_ANNOTATION, TEMPLATE_HASH_ANNOTATION,
+            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, RESYNC_ANNOTATION, SERVING_LABEL,
+            TEMPLATE_HASH_ANNOTATION,
         },
         rendering,
         seed_pod::{INITIAL_SIZE_LIMIT_ANNOTATION, INITIAL_SPEC_ANNOTATION},
         stateful_set::{
-            BACKED_UP_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION, REPLACES_CLUSTER_ANNOTATION,
-            RESTORED_ANNOTATION, RETAINED_OBJECT_PVC,
+            BACKED_UP_DIR_ANNOTATION, CREATED_FOR_ANNOTATION, DATA_RETENTION_ANNOTATION,
+            REPLACES_CLUSTER_ANNOTATION, RESTORED_ANNOTATION, RETAINED_OBJECT_PVC,
         },
         tls,
     },
@@ -85,6 +86,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         accepted: pod.annotations().get(tls::CA_BUNDLE_ANNOTATION).cloned(),
         misconfigured: false,
         is_served: conditions.any(|it| it.type_ == "Ready" && it.status == "True"),
+        serving_label: pod.labels().get(SERVING_LABEL).map(|it| it == "true"),
         restart_asked: pod.annotations().contains_key(RESTART_ANNOTATION),
     }
 }
@@ -164,6 +166,7 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         data_of: claim.annotations().get(MEMBER_ANNOTATION).and_then(|it| it.parse().ok()),
         first_seed: claim.annotations().get(INITIAL_SPEC_ANNOTATION).cloned(),
         seed_limit: claim.annotations().get(INITIAL_SIZE_LIMIT_ANNOTATION).cloned(),
+        created_for: claim.annotations().get(CREATED_FOR_ANNOTATION).cloned(),
         kept: claim.annotations().get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
             RETAINED_OBJECT_PVC => DroppedMemberDataRetention::Claim,
             _ => DroppedMemberDataRetention::Volume,
@@ -208,6 +211,8 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
     let spec = set.spec.as_ref();
     let replicas = spec.and_then(|spec| spec.replicas).unwrap_or(1);
     let annotations = spec.and_then(|spec| spec.template.metadata.as_ref()?.annotations.as_ref());
+    let labels = spec.and_then(|spec| spec.template.metadata.as_ref()?.labels.as_ref());
+    let claim = spec.and_then(|spec| spec.volume_claim_templates.as_ref()?.first());
     let seen = set.status.as_ref().and_then(|status| status.observed_generation);
     StatefulSetView {
         uid: set.uid().unwrap_or_default(),
@@ -219,6 +224,8 @@ pub(super) fn stateful_set_view(set: &StatefulSet, identity: &ClusterIdentity) -
         up_to_date: seen >= set.metadata.generation,
         owned: is_owned_by_cluster(set, identity),
         rendering: rendering::rendering_version(set),
+        has_serving_label: labels.is_some_and(|all| all.contains_key(SERVING_LABEL)),
+        claim_template: claim.map(|claim| claim_view(claim, identity)),
         asks_for_restarts: annotations.is_some_and(|all| all.contains_key(RESTART_ANNOTATION)),
     }
 }

@@ -99,6 +99,10 @@ pub enum Action {
         ordinal: u32,
         uid: String,
     },
+    /// Delete the StatefulSet but not its pods, so that the next reconcile creates it with a new volume claim template.
+    RecreateStatefulSet {
+        uid: String,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,6 +147,8 @@ pub enum RemovalReason {
     LearnerMisled,
     /// The member's data is lost. It is added again afterwards.
     DataLost(DataLoss),
+    /// The member's PVC has another StorageClass or a larger size than the spec. It is added again afterwards.
+    VolumeOutdated,
 }
 
 impl Action {
@@ -161,6 +167,7 @@ impl Action {
             Self::GrowVolume { .. } => "VolumeGrown",
             Self::DeleteClaim { .. } => "VolumeDeleted",
             Self::KeepVolume { .. } => "VolumeKept",
+            Self::RecreateStatefulSet { .. } => "StatefulSetRecreated",
             Self::Defragment { .. } => "MemberDefragmented",
             Self::EnableDowngrade { .. } => "DowngradeEnabled",
             Self::CancelDowngrade => "DowngradeCanceled",
@@ -176,6 +183,7 @@ impl Action {
             | Self::DisarmSpaceAlarm { .. }
             | Self::EnableDowngrade { .. }
             | Self::CancelDowngrade
+            | Self::RecreateStatefulSet { .. }
             | Self::PassLeadership { .. }
             | Self::RemoveOther { .. } => None,
             Self::MoveLeader { from, .. } => Some(*from),
@@ -271,6 +279,12 @@ impl Action {
                 write!(f, "enable the downgrade to etcd {}.{}", to.major, to.minor)
             }
             CancelDowngrade => f.write_str("cancel the etcd downgrade"),
+            RecreateStatefulSet { .. } => f.write_str(
+                "recreate the StatefulSet with a new volume claim template, keeping its pods",
+            ),
+            RemoveMember { why: RemovalReason::VolumeOutdated, .. } => {
+                write!(f, "remove member {member} to add it again with a new volume")
+            }
             DisarmSpaceAlarm { id } => {
                 write!(
                     f,

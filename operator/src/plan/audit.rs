@@ -296,7 +296,10 @@ fn check_enough_data_copies(
     plan: &Plan,
 ) -> Option<AuditFinding> {
     let Some(Action::RemoveMember { id, why, .. }) = plan.action else { return None };
-    let RemovalReason::DataLost(DataLoss::VolumeGoing) = why else { return None };
+    let (RemovalReason::DataLost(DataLoss::VolumeGoing) | RemovalReason::VolumeOutdated) = why
+    else {
+        return None;
+    };
     observed.report_by_id(id).filter(|leaving| !leaving.learner)?;
     let members = observed.membership.members()?.iter();
     let voters = members.filter(|member| !member.learner && member.id != id);

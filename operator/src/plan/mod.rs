@@ -11,6 +11,7 @@ pub mod audit;
 mod backups;
 mod bootstrap;
 mod cluster;
+mod drain;
 pub(crate) mod effective_spec;
 mod gate;
 mod membership;
@@ -31,6 +32,7 @@ use std::collections::BTreeMap;
 pub use action::{Action, RemovalReason, RestartReason};
 pub use bootstrap::seed::{SeedDeletion, SeedStep};
 use cluster::Cluster;
+pub(crate) use drain::must_select_by_serving_label;
 pub use gate::{Gate, QuorumError};
 use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
@@ -84,6 +86,8 @@ pub struct Plan {
     pub action: Option<Action>,
     /// Whether the live pod template is kept instead of being updated.
     pub keeps_template: bool,
+    /// Whether new PVCs get the size in the spec, although the PVCs that they replace are larger.
+    pub shrinks_volumes: bool,
     /// The action that would be taken if the cluster were not paused.
     pub on_hold: Option<Action>,
     pub restoring: Option<RestoreStep>,
@@ -316,6 +320,7 @@ fn plan_known_membership(
         } else {
             cluster.voter_count().max(desired.size)
         },
+        shrinks_volumes: storage::outdated_volumes::can_shrink(desired, observed),
         ..Plan::default()
     };
     let (step, rule) = rules::next_step(&cluster, now);

@@ -24,12 +24,14 @@ variant_names! {
     Action: AddLearner, Promote, MoveLeader, RemoveMember, PassLeadership, RemoveOther,
     UpdatePeerUrl, RestartPod, UpdateImage, WakeKubelet, GrowVolume, KeepVolume, DisarmAlarm,
     Defragment, DisarmSpaceAlarm, EnableDowngrade, CancelDowngrade, DeleteClaim,
+    RecreateStatefulSet,
 }
 
 variant_names! {
     Waiting: FirstMembers, Restoring, RestorePending, MembershipUnknown, QuorumLost, Recovering,
     LearnerStarting, LearnerBehind, QuorumAtRisk, Leftovers, VolumeGoing, VoterUnhealthy, Fenced,
     NotFenced, Rollout, OutsideWindow, Defragmentation, VersionRefused, SpecRefused,
+    VolumeReplacement,
     VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
     BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses,

@@ -79,7 +79,9 @@ impl Action {
         let all = match self {
             Self::RemoveMember { ordinal, id, why } => {
                 let cause = match why {
-                    RemovalReason::ScaleDown => Some(Precondition::IsTooMany(*id)),
+                    RemovalReason::ScaleDown | RemovalReason::VolumeOutdated => {
+                        Some(Precondition::IsTooMany(*id))
+                    }
                     RemovalReason::DataLost(loss) => Some(Precondition::IsLost(*ordinal, *loss)),
                     _ => None,
                 };

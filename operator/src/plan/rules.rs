@@ -7,7 +7,10 @@ use jiff::Timestamp;
 
 use super::{
     Action, Cluster, Plan, Waiting,
-    membership::{evacuate, external_members, external_removal, grow, peer_urls, replace, shrink},
+    membership::{
+        evacuate, external_members, external_removal, grow, peer_urls, replace, replace_volumes,
+        shrink,
+    },
     names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
     outcome::RuleOutcome,
     pods::{
@@ -27,7 +30,7 @@ const ROLLING_RESTART_RULE: &str = "restart outdated members";
 
 /// The rules in priority order: repairs, changes in progress, replacements, scale-up, scale-down, and, once the
 /// membership is stable, rolling restarts and defragmentation.
-const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
+const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
     (
         "restart unusable pods",
         replace::restart_unusable_pod,
@@ -97,6 +100,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
         |cluster, _| evacuate::replace_member_on_deleted_pvc(cluster),
         None,
     ),
+    ("replace outdated volumes", replace_volumes::replace_outdated_volumes, None),
     ("add members", |cluster, _| grow::add_next_member(cluster), None),
     ("remove members", shrink::remove_surplus_member, None),
     (
@@ -108,6 +112,12 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 23] = [
     (ROLLING_RESTART_RULE, rollout::restart_next_outdated_member, None),
     ("prepare an etcd downgrade", downgrade::prepare_downgrade, None),
     ("reclaim database space", defragment::reclaim_space, None),
+    // Late, because a role or a policy that forbids this must not block the other rules.
+    (
+        "update the volume claim template",
+        |cluster, now| action_to_rule_outcome(replace_volumes::update_claim_template(cluster, now)),
+        None,
+    ),
     ("wait for peer URL updates", |cluster, _| peer_urls::wait_for_url_updates(cluster), None),
 ];
 

@@ -82,9 +82,16 @@ pub enum Waiting {
     VersionRefused(VersionChangeError),
     /// The spec is invalid for a reason that has no variant of its own.
     SpecRefused { why: String },
-    /// The spec asks for smaller volumes, but volumes cannot shrink.
-    VolumeShrinkRefused { wanted: String, has: String },
-    /// The spec names another StorageClass than the existing volumes have.
+    /// Members are being replaced to give them new volumes, and `left` members still have an old one.
+    VolumeReplacement { left: usize, why: String },
+    /// The spec asks for smaller volumes, but the operator will not replace them.
+    VolumeShrinkRefused {
+        wanted: String,
+        has: String,
+        /// The size of the database in bytes, if the reason is that it would not fit.
+        database: Option<i64>,
+    },
+    /// The spec names another StorageClass than the existing volumes have, but the operator will not replace them.
     StorageClassRefused { wanted: String, has: String },
     /// A newer operator release rendered this cluster's pod template.
     NewerOperator,
@@ -297,20 +304,39 @@ impl Waiting {
                 (refused.condition_reason(), Refused, message!("{refused}"))
             }
             Self::SpecRefused { why } => ("InvalidSpec", Refused, message!("{why}")),
-            Self::VolumeShrinkRefused { wanted, has } => (
+            Self::VolumeReplacement { left, why } => (
+                "ReplacingVolumes",
+                Step,
+                message!(
+                    "replacing the members' volumes: {left} left; the next step follows once {why}"
+                ),
+            ),
+            Self::VolumeShrinkRefused { wanted, has, database: Some(bytes) } => (
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "volumes cannot shrink from {has} to {wanted}; set spec.storage.size to \
-                     {has} or more"
+                    "volumes of {wanted} are too small for the database of about {} MiB, its second \
+                     copy and the WAL; set spec.storage.size back to {has}, or delete keys, compact \
+                     and defragment",
+                    round_to_leading_digit(bytes.unsigned_abs() >> 20)
+                ),
+            ),
+            Self::VolumeShrinkRefused { wanted, has, database: None } => (
+                "VolumeShrinkRefused",
+                Refused,
+                message!(
+                    "the volumes have {has}, not {wanted}, and only a new edit replaces them: set \
+                     spec.storage.size to {has}. To shrink them, lower it again once the cluster is \
+                     Ready"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the StorageClass of existing volumes cannot change from {has} to {wanted}; \
-                     set spec.storage.storageClassName to {has}"
+                    "the volumes have the StorageClass {has}, not {wanted}, and only a new edit \
+                     replaces them: set spec.storage.storageClassName to {has}. To migrate, change \
+                     it again once the cluster is Ready"
                 ),
             ),
             Self::Fenced { member, is_resized } => {

@@ -48,6 +48,32 @@ pub(crate) fn refresh_config_patch(uid: &str) -> Value {
     json!({"metadata": {"uid": uid, "annotations": {CONFIG_REFRESH_ANNOTATION: "true"}}})
 }
 
+/// The pod label that is `false` while the operator takes the pod out of the client Service, and otherwise `true`.
+pub const SERVING_LABEL: &str = "etcd.etcd.io/serving";
+
+/// Returns the patch that sets [`SERVING_LABEL`], if the pod is unchanged since it was observed.
+pub(crate) fn serving_label_patch(uid: &str, resource_version: &str, serves: bool) -> Value {
+    let labels = json!({SERVING_LABEL: serves.to_string()});
+    json!({"metadata": {"uid": uid, "resourceVersion": resource_version, "labels": labels}})
+}
+
+/// How long etcd keeps serving after its pod's deletion has begun, so that the Services drop the pod first.
+const PRE_STOP_SLEEP_SECONDS: u32 = 2;
+
+/// Gives the etcd container of a pod `template` a `preStop` hook that sleeps, unless the user has set a hook. The hook
+/// is not worth a restart, so it is left out of the pod template hash.
+pub(crate) fn add_pre_stop_sleep(template: &mut Value) {
+    // The API server rejects a sleep that is longer than the grace period, which the user may have shortened.
+    let grace_period = template["spec"]["terminationGracePeriodSeconds"].as_u64();
+    if grace_period.is_some_and(|it| it <= u64::from(PRE_STOP_SLEEP_SECONDS)) {
+        return;
+    }
+    let hook = &mut template["spec"]["containers"][0]["lifecycle"]["preStop"];
+    if hook.is_null() {
+        *hook = json!({"sleep": {"seconds": PRE_STOP_SLEEP_SECONDS}});
+    }
+}
+
 /// Returns the patch that changes the etcd container's image, if the pod is unchanged since it was observed.
 pub(crate) fn image_patch(uid: &str, resource_version: &str, image: &str) -> Value {
     json!({
@@ -96,6 +122,7 @@ pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
     let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
     let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
+    template["metadata"]["labels"][SERVING_LABEL] = json!("true");
     select_linux_nodes(&mut template["spec"]["nodeSelector"]);
     add_default_anti_affinity(&mut template["spec"]["affinity"], desired);
     drift::remove_unset_fields(&mut template["spec"]);
@@ -429,6 +456,20 @@ mod tests {
         );
         assert!(drift::contains_fields(&stored, &written), "{stored} does not cover {written}");
         assert_eq!(written["tolerations"][0]["tolerationSeconds"], 0);
+    }
+
+    #[test]
+    fn the_pre_stop_sleep_yields_to_the_users_hook_and_to_a_short_grace_period() {
+        let hook_with = |spec: Value| {
+            let mut template = member_pod_template(&with_pod_template(json!({"spec": spec})));
+            add_pre_stop_sleep(&mut template);
+            template["spec"]["containers"][0]["lifecycle"]["preStop"].clone()
+        };
+        assert_eq!(hook_with(json!({})), json!({"sleep": {"seconds": 2}}));
+        assert_eq!(hook_with(json!({"terminationGracePeriodSeconds": 1})), Value::Null);
+        let own = json!({"sleep": {"seconds": 9}});
+        let etcd = json!({"name": "etcd", "lifecycle": {"preStop": own}});
+        assert_eq!(hook_with(json!({"containers": [etcd]})), own);
     }
 
     #[test]

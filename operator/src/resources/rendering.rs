@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 ///
 /// An operator never overwrites a template that has a higher version than its own. Otherwise two operator releases that
 /// run at the same time would keep overwriting each other's template and restarting members.
-pub const RENDERING_VERSION: u32 = 5;
+pub const RENDERING_VERSION: u32 = 6;
 /// The StatefulSet and pod annotation with the rendering version.
 pub(crate) const RENDERING_ANNOTATION: &str = "etcd.etcd.io/rendering";
 

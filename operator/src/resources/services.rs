@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
-use super::{add_user_metadata, owned_object_metadata};
+use super::{add_user_metadata, owned_object_metadata, pod::SERVING_LABEL};
 pub use crate::compat::resources_services::*;
 use crate::{
     cluster::{
@@ -78,5 +78,12 @@ pub fn client_service(desired: &Desired) -> Value {
         spec.extend(user.spec.clone());
     }
     super::drift::remove_unset_fields(&mut service["spec"]);
+    service
+}
+
+/// Renders the client Service without the pods that the operator is draining.
+pub(crate) fn draining_client_service(desired: &Desired) -> Value {
+    let mut service = client_service(desired);
+    service["spec"]["selector"][SERVING_LABEL] = json!("true");
     service
 }

@@ -105,6 +105,20 @@ pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timesta
 /// larger than the spec: either the user lowered the spec, or the PVC itself was enlarged by hand or by an autoresizer.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
+/// The PVC annotation that allows the operator to replace the PVC after a later edit of the StorageClass or the size.
+/// Its value is the EtcdCluster's UID. The operator sets it only while the PVCs match the spec, so that neither an edit
+/// that an earlier release rejected nor the adoption of a deleted cluster's PVCs starts a replacement.
+pub const REPLACEABLE_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
+
+/// The PVC annotation with the StorageClass and size that the operator asked for. If an admission webhook has changed
+/// them, another PVC would turn out the same, so the operator does not replace this one.
+pub(crate) const CREATED_FOR_ANNOTATION: &str = "etcd.etcd.io/created-for";
+
+/// Returns the value of [`CREATED_FOR_ANNOTATION`].
+pub(crate) fn volume_request_key(class: Option<&str>, size: &Quantity) -> String {
+    format!("{}/{}", class.unwrap_or_default(), size.0)
+}
+
 pub(crate) fn retain_reclaim_policy_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
@@ -172,6 +186,8 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     let mut annotations = desired.claims.annotations.clone();
     let (key, value) = ARGOCD_NO_PRUNE_ANNOTATION;
     annotations.insert(key.to_owned(), value.to_owned());
+    let request = volume_request_key(desired.storage_class.as_deref(), size);
+    annotations.insert(CREATED_FOR_ANNOTATION.to_owned(), request);
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(name),
@@ -221,7 +237,7 @@ fn claim_owner_references(desired: &Desired) -> Value {
 #[must_use]
 pub fn resize_claim_patch(uid: &str, version: &str, size: &Quantity) -> Value {
     json!({
-        "metadata": {"uid": uid, "resourceVersion": version},
+        "metadata": {"uid": uid, "resourceVersion": version, "annotations": {CREATED_FOR_ANNOTATION: null}},
         "spec": {"resources": {"requests": {"storage": size}}},
     })
 }

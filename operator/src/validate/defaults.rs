@@ -4,7 +4,9 @@
 //! operator release keeps etcd's built-in defaults. A missing StatefulSet does not prove that a cluster is new, because
 //! the operator's cache may be stale. So the ConfigMap and the status are checked too.
 
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::{
+    api::core::v1::PersistentVolumeClaim, apimachinery::pkg::api::resource::Quantity,
+};
 use kube::ResourceExt;
 
 use super::{Desired, version_from_image};
@@ -14,7 +16,9 @@ use crate::{
     k8s::quantity,
     observe::{LiveObjects, is_owned_by, minimum_pvc_size, pvc_capacity, requested_size},
     resources::{
-        DEFAULTS_ANNOTATION, pod::ETCD_CONTAINER, stateful_set::LARGEST_SPEC_SIZE_ANNOTATION,
+        DEFAULTS_ANNOTATION,
+        pod::ETCD_CONTAINER,
+        stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, REPLACEABLE_ANNOTATION},
     },
 };
 
@@ -28,14 +32,38 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
         desired.image = image;
     }
     desired.defaults = recorded_defaults(cluster, live, &desired.identity.uid);
+    let size = largest_spec_size(desired, live);
+    let claims = || live.claims.values().chain(live.left.values());
+    let is_mismatched = claims().any(|claim| differs_from_spec(claim, desired, &size, live));
+    let uid = Some(&desired.identity.uid);
+    let is_replaceable =
+        !is_mismatched || claims().any(|it| it.annotations().get(REPLACEABLE_ANNOTATION) == uid);
     if desired.defaults != EtcdOptionDefaults::Etcd {
-        let bytes = volume_bytes_for_quota(desired, live);
+        let bytes = volume_bytes_for_quota(desired, live, is_mismatched && is_replaceable);
         desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
     }
     let name = desired.defaults.recorded_name().unwrap_or(BUILT_IN_DEFAULTS_MARKER);
     desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), name.to_owned());
-    let size = largest_spec_size(desired, live);
+    let annotation = REPLACEABLE_ANNOTATION.to_owned();
+    match is_replaceable {
+        true => desired.claims.annotations.insert(annotation, desired.identity.uid.clone()),
+        false => desired.claims.annotations.remove(&annotation),
+    };
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
+}
+
+/// Whether `claim` has another StorageClass than the spec, or is larger for another reason than a manual expansion.
+fn differs_from_spec(
+    claim: &PersistentVolumeClaim,
+    desired: &Desired,
+    largest_spec_size: &Quantity,
+    live: &LiveObjects,
+) -> bool {
+    let (class, size) = (desired.storage_class.as_ref(), &desired.storage_size);
+    let was_lowered = quantity::is_less(size, largest_spec_size) || !live.left.is_empty();
+    let has = claim.spec.as_ref().and_then(|it| it.storage_class_name.as_ref());
+    let is_larger = minimum_pvc_size(claim).is_some_and(|has| quantity::is_less(size, has));
+    class.zip(has).is_some_and(|(class, has)| class != has) || was_lowered && is_larger
 }
 
 /// Returns the highest value that `spec.storage.size` has ever had. Each PVC records the highest value so far in an
@@ -100,16 +128,16 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
 }
 
 /// Returns the volume size in bytes from which etcd's backend quota is computed. After the user raises the size in the
-/// spec, returns the old size until at least one volume has grown. After the user lowers it, still returns the old
-/// size, because volumes never shrink.
-fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects) -> i128 {
+/// spec, returns the old size until at least one volume has grown. While the operator `is_replacing` volumes,
+/// the smallest one counts, so that etcd raises its alarm before that disk is full.
+fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects, is_replacing: bool) -> i128 {
     let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {
         let before = minimum_pvc_size(claim).and_then(quantity::to_whole_units);
         let has = pvc_capacity(claim).and_then(quantity::to_whole_units)?;
         Some(has.min(requested.max(before.unwrap_or_default())))
     });
-    sizes.max().unwrap_or(requested)
+    if is_replacing { sizes.min() } else { sizes.max() }.unwrap_or(requested)
 }
 
 #[cfg(test)]
@@ -269,6 +297,50 @@ mod tests {
             let annotations = desired_with_defaults(&cluster, &live).claims.annotations;
             let largest = &annotations[LARGEST_SPEC_SIZE_ANNOTATION];
             assert_eq!(largest, expected, "{spec}, {recorded:?}, {requested}");
+        }
+    }
+
+    #[test]
+    fn only_an_edit_that_this_release_has_seen_allows_replacing_volumes() {
+        let mut cluster = cluster(json!({"clusterID": "c"}));
+        cluster.spec.storage.storage_class_name = Some("fast".to_owned());
+        let own = cluster.uid();
+        for (class, size, marked_by, expected) in [
+            ("fast", "1Gi", None, true),
+            ("slow", "1Gi", None, false),
+            ("fast", "8Gi", None, false),
+            ("slow", "8Gi", own.as_deref(), true),
+            ("slow", "1Gi", Some("a deleted cluster"), false),
+        ] {
+            let mut annotations = json!({LARGEST_SPEC_SIZE_ANNOTATION: size});
+            annotations[REPLACEABLE_ANNOTATION] = json!(marked_by.unwrap_or_default());
+            let claim = json!({
+                "metadata": {"annotations": annotations},
+                "spec": {"storageClassName": class, "resources": {"requests": {"storage": size}}},
+                "status": {"capacity": {"storage": size}},
+            });
+            let claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
+            let live = LiveObjects { claims, ..LiveObjects::default() };
+            let annotations = desired_with_defaults(&cluster, &live).claims.annotations;
+            let is_allowed = annotations.contains_key(REPLACEABLE_ANNOTATION);
+            assert_eq!(is_allowed, expected, "{class}, {size}, {marked_by:?}");
+        }
+    }
+
+    #[test]
+    fn the_quota_follows_the_first_volume_that_has_shrunk() {
+        let cluster = cluster(json!({"clusterID": "c"}));
+        let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
+        for (ordinal, size, quota) in [(0, "8Gi", 3840), (1, "1Gi", 256)] {
+            let annotations =
+                json!({LARGEST_SPEC_SIZE_ANNOTATION: "8Gi", REPLACEABLE_ANNOTATION: cluster.uid()});
+            let claim = json!({
+                "metadata": {"annotations": annotations},
+                "spec": {"resources": {"requests": {"storage": size}}},
+                "status": {"capacity": {"storage": size}},
+            });
+            live.claims.insert(ordinal, serde_json::from_value(claim).expect("a claim"));
+            assert_eq!(quota_mib(&cluster, &live), Some(quota));
         }
     }
 

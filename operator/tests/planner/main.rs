@@ -4,6 +4,7 @@ mod backups;
 mod copies;
 mod deleted_claims;
 mod downgrade;
+mod drain;
 mod effective;
 mod explain;
 mod external_members;
@@ -32,6 +33,7 @@ mod space;
 mod surroundings;
 mod unready_voter;
 mod upkeep;
+mod volume_replacement;
 mod world;
 
 use operator::plan::{audit::audit, plan};

@@ -101,6 +101,8 @@ async fn used(stage: &Stage) -> BTreeSet<Access> {
         stage.scale(size).await;
         stage.until_ready(u64::from(size)).await;
     }
+    stage.edit(json!({"storage": {"size": "1Gi"}})).await;
+    sleep(Duration::from_secs(120)).await;
     stage.damage().await;
     sleep(Duration::from_secs(5)).await;
     stage.until_ready(3).await;

@@ -7,6 +7,7 @@ use kube::{
     ResourceExt,
     api::{DeleteParams, Patch, PatchParams},
 };
+use operator::{api::PAUSED_ANNOTATION, resources::stateful_set::REPLACEABLE_ANNOTATION};
 use serde_json::json;
 use simulator::determinism::simulate;
 use tokio::time::sleep;
@@ -79,14 +80,22 @@ fn image_version_mismatch_does_not_hide_an_outage() {
 }
 
 #[test]
-fn a_smaller_volume_is_refused_and_changes_nothing() {
+fn a_smaller_volume_that_an_earlier_release_rejected_changes_nothing() {
     let run = simulate(63, async |simulation| {
         let stage = Stage::set(&simulation).await;
         let spec = json!({"size": 1, "storage": {"size": "8Gi"}});
         stage.create_with(spec).await;
         stage.until_settled(1).await;
         let before = pod_uids(&stage).await;
+        // The pause keeps this operator from seeing the PVC, as an earlier release left it, match the spec.
+        stage.annotate(PAUSED_ANNOTATION, "true").await;
+        stage.until("paused", async || stage.condition("Progressing").await.1 == "Paused").await;
+        let patch =
+            Patch::Merge(json!({"metadata": {"annotations": {REPLACEABLE_ANNOTATION: null}}}));
+        let (claims, claim) = (stage.objects::<PersistentVolumeClaim>(), stage.claim_of(0).await);
+        claims.patch(&claim, &PatchParams::default(), &patch).await.expect("a PVC");
         stage.edit(json!({"storage": {"size": "1Gi"}})).await;
+        stage.patch(json!({"metadata": {"annotations": {PAUSED_ANNOTATION: null}}})).await;
         let refused = async || stage.condition("Ready").await.1 == "VolumeShrinkRefused";
         stage.until("refused", refused).await;
         sleep(Duration::from_secs(30)).await;

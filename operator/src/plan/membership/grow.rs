@@ -5,7 +5,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{evacuate, external_members, steps};
+use super::{evacuate, external_members, replace_volumes, steps};
 use crate::{
     api::version::EtcdVersion,
     etcd::Member,
@@ -34,7 +34,10 @@ pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp)
     let desired = cluster.desired;
     let mut first_wait = None;
     for (ordinal, member) in cluster.learners() {
-        if ordinal >= desired.size && !evacuate::needs_replacement_learner(cluster) {
+        let is_needed = ordinal < desired.size
+            || evacuate::needs_replacement_learner(cluster)
+            || replace_volumes::needs_spare_member(cluster, now);
+        if !is_needed {
             return remove_learner(ordinal, member, RemovalReason::ScaleDown);
         }
         if let Some(second) = add_second_learner(desired, cluster, now) {
@@ -66,8 +69,10 @@ fn try_promote(
     if has_stale_member_id(cluster, ordinal, member) {
         return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
     }
+    // A learner still answers during its `preStop` hook, but would be a voter that is down.
+    let is_stopping = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.terminating);
     let report = match cluster.observed.report_by_id(member.id) {
-        Some(report) if member.has_started() => report,
+        Some(report) if member.has_started() && !is_stopping => report,
         _ => return promote_unresponsive_learner(cluster, ordinal, member),
     };
     let leader = cluster.observed.leader().and_then(|id| cluster.observed.report_by_id(id));

@@ -9,5 +9,6 @@ pub(super) mod grow;
 pub(super) mod peer_urls;
 pub(super) mod removal_backup;
 pub(super) mod replace;
+pub(super) mod replace_volumes;
 pub(super) mod shrink;
 pub(super) mod steps;

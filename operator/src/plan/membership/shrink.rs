@@ -5,25 +5,27 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{evacuate, external_members, steps};
+use super::{evacuate, external_members, replace_volumes, steps};
 use crate::{
     etcd::Member,
     observe::{ClaimView, DroppedMemberDataRetention, PodView},
     plan::{
         Action, Cluster, RemovalReason, Waiting, outcome::RuleOutcome, pods::fence, quorum_size,
-        recovery::recover,
+        recovery::recover, storage::outdated_volumes,
     },
     validate::Desired,
 };
 
 /// A member that has been unreachable for this long counts as dead during a scale-down. Longer than a node reboot.
-const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+pub(super) const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Plans the removal of one surplus member. A leader transfers leadership first.
 pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let desired = cluster.desired;
-    // Replacing a member whose PVC was deleted already removes the surplus member.
-    if cluster.voter_count() <= desired.size || evacuate::has_voter_on_deleted_pvc(cluster) {
+    // The rules that replace a deleted or outdated PVC remove the surplus member themselves.
+    let is_replacing = evacuate::has_voter_on_deleted_pvc(cluster)
+        || replace_volumes::needs_spare_member(cluster, now);
+    if cluster.voter_count() <= desired.size || is_replacing {
         return RuleOutcome::Settled;
     }
     let fenced = fence::wait_while_fenced(cluster);
@@ -133,8 +135,10 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
             && !claim.terminating
             && claim.kept != Some(DroppedMemberDataRetention::Claim)
             && if highest.is_some_and(|highest| **ordinal < highest) {
-                **ordinal < cluster.desired.size
-                    && !pod.is_some_and(|pod| is_claim_unused(claim, pod))
+                let Cluster { desired, observed, .. } = cluster;
+                **ordinal < desired.size
+                    && (!pod.is_some_and(|pod| is_claim_unused(claim, pod))
+                        || outdated_volumes::is_unbound_and_superseded(desired, observed, claim))
             } else {
                 pod.is_none_or(|pod| pod.terminating)
             }

@@ -2,7 +2,7 @@
 //!
 //! Invariants: a leader transfers leadership before it is removed.
 
-use super::external_removal;
+use super::{external_removal, replace_volumes};
 use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
 /// Adds a learner at the lowest free ordinal. If that ordinal is above all members' ordinals, first waits until its old
@@ -57,13 +57,17 @@ pub(in crate::plan) fn transfer_leadership_to_external(
     Some(Action::PassLeadership { from, to: cluster.member_name(other.id), id: other.id })
 }
 
-/// Chooses the successor of the leader `leaving`: the healthy voter with the highest applied index. Returns its ordinal
-/// and ID. A tie goes to the lowest ordinal, because a scale-down removes the highest ordinals.
+/// Chooses the successor of the leader `leaving`: a healthy voter that will not be removed next, so that leadership
+/// moves only once, with the highest applied index. Returns its ordinal and ID. A tie goes to the lowest ordinal.
 pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
     let voters = cluster.voters().map(|(ordinal, member)| (ordinal, member.id));
     let candidates = voters.filter(|&(_, id)| id != leaving && cluster.gate.is_healthy(id));
     let applied = |id| cluster.observed.report_by_id(id).map_or(0, |report| report.applied_index);
-    candidates.max_by_key(|&(ordinal, id)| (applied(id), std::cmp::Reverse(ordinal)))
+    let stays = |ordinal| {
+        (!replace_volumes::has_outdated_volume(cluster, ordinal), ordinal < cluster.desired.size)
+    };
+    candidates
+        .max_by_key(|&(ordinal, id)| (stays(ordinal), applied(id), std::cmp::Reverse(ordinal)))
 }
 
 /// Returns a reason not to add a member yet if an external voter is down, because etcd would reject the addition. Only

@@ -5,7 +5,9 @@
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
+use super::outdated_volumes;
 use crate::{
+    etcd::MemberStatusResponse,
     k8s::quantity,
     observe::{ClaimView, Observed},
     plan::{Action, Waiting},
@@ -27,24 +29,38 @@ pub(in crate::plan) fn expand_next_volume(
         let has_less = claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
         larger || (asked_too_much && has_less)
     };
-    let mut claims = observed.claims.iter();
-    let (&ordinal, claim) = claims.find(|(_, it)| it.bound && !it.terminating && differs(it))?;
+    let mut claims = expandable_claims(desired, observed);
+    let (&ordinal, claim) = claims.find(|(_, it)| !it.terminating && differs(it))?;
     Some(Action::GrowVolume { ordinal, uid: claim.uid.clone(), size: wanted.0.clone() })
 }
 
 pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
     let is_small = |size: &Quantity| quantity::is_less(size, &desired.storage_size);
-    let mut claims = observed.claims.values().filter(|claim| claim.bound);
-    claims.any(|claim| claim.capacity.as_ref().is_some_and(is_small))
+    expandable_claims(desired, observed).any(|(_, it)| it.capacity.as_ref().is_some_and(is_small))
 }
 
-/// Reports a spec edit that changes the StorageClass or shrinks the volumes. The operator has to reject such an edit
-/// itself, because the CRD schema is permissive and the API server accepts the edit (see [`crate::api`]).
+/// Returns the bound PVCs, except those that move to another StorageClass: often the old class cannot expand volumes.
+/// A full database delays that move, so it makes all PVCs expandable.
+fn expandable_claims<'a>(
+    desired: &'a Desired,
+    observed: &'a Observed,
+) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
+    let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
+    let stays = move |claim| is_full || !outdated_volumes::is_changing_class(desired, claim);
+    observed.claims.iter().filter(move |(_, claim)| claim.bound && stays(claim))
+}
+
+/// Reports a StorageClass or a smaller size in the spec for which the operator will not replace the volumes.
 pub(in crate::plan) fn reject_unsupported_storage_edit(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Waiting> {
-    let wanted = desired.storage_class.as_ref();
+    let database = outdated_volumes::oversized_database(desired, observed);
+    let mut claims = observed.claims.values();
+    if database.is_none() && claims.any(|claim| outdated_volumes::is_outdated(desired, claim)) {
+        return None;
+    }
+    let wanted = desired.storage_class.as_ref().filter(|_| database.is_none());
     let mut classes = observed.claims.values().filter_map(|claim| claim.class.as_ref());
     if let Some((wanted, has)) = wanted.zip(classes.find(|has| Some(*has) != wanted)) {
         return Some(Waiting::StorageClassRefused { wanted: wanted.clone(), has: has.clone() });
@@ -64,7 +80,7 @@ pub(in crate::plan) fn reject_unsupported_storage_edit(
     let has = largest_quantity(sizes).or(observed.status.volume_size.as_ref())?.clone();
     let is_shrunk = quantity::is_less(&desired.storage_size, &has);
     let wanted = desired.storage_size.0.clone();
-    is_shrunk.then_some(Waiting::VolumeShrinkRefused { wanted, has: has.0 })
+    is_shrunk.then_some(Waiting::VolumeShrinkRefused { wanted, has: has.0, database })
 }
 
 /// Returns the largest size that any PVC requests, or the size in the status if there are no PVCs.

@@ -17,7 +17,7 @@ thread_local! {
 const MAX_BUFFERED_PLANS: usize = 4096;
 
 /// The API calls that each operator action makes, named as in [`CallCounts`](chaos::world::CallCounts).
-const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
+const CALLS_BY_ACTION: [(&str, &[&str]); 19] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
     ("MoveLeader", &["MoveLeader"]),
@@ -36,6 +36,7 @@ const CALLS_BY_ACTION: [(&str, &[&str]); 18] = [
     ("EnableDowngrade", &["Downgrade"]),
     ("CancelDowngrade", &["Downgrade"]),
     ("DeleteClaim", &["DELETE persistentvolumeclaims"]),
+    ("RecreateStatefulSet", &["DELETE statefulsets"]),
 ];
 
 struct PlanBuffer {

@@ -1,0 +1,106 @@
+//! Keeps the PVCs' owner references and metadata in line with the spec and the status.
+
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{ResourceExt, api::Patch};
+use serde_json::json;
+
+use super::{Executor, WriteFailed};
+use crate::{
+    api::{EtcdClusterStatus, PeerConnections, RetentionPolicy},
+    observe::{self, LiveObjects},
+    resources::{
+        member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
+        stateful_set,
+    },
+};
+
+fn pvc_records_peer_tls(claim: &PersistentVolumeClaim) -> bool {
+    let data = claim.annotations().get(MEMBER_ANNOTATION);
+    data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
+}
+
+impl Executor<'_> {
+    /// Updates the PVCs' owner references and metadata to match the retention policy. Runs regardless of the plan,
+    /// because the user may delete the cluster right after changing the policy.
+    ///
+    /// An owner reference is removed immediately, but added only once the PVC is bound. Adding it sooner would conflict
+    /// with the write by which Kubernetes' volume controller binds the PVC. That controller retries only at its next
+    /// resync, up to 15 s later (seen on Kubernetes 1.34).
+    ///
+    /// # Errors
+    /// [`WriteFailed`]. If the update of one PVC is rejected, the other PVCs are updated before the error is returned.
+    pub async fn reconcile_pvc_ownership(
+        &self,
+        live: &LiveObjects,
+        status: &EtcdClusterStatus,
+    ) -> Result<(), WriteFailed> {
+        let identity = &self.desired.identity;
+        // Use the last written status, not the current observation, which varies with the members' responses.
+        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
+        let data_of = |claim: &PersistentVolumeClaim| {
+            let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
+            let data = MemberAnnotation {
+                cluster: status.cluster_id.clone()?,
+                member: member.id.clone(),
+                claim: claim.metadata.uid.clone()?,
+                version: member.version.clone()?,
+                // An older CRD prunes `status.tls`.
+                over_tls: over_tls
+                    .unwrap_or_else(|| self.desired.tls.is_some() && pvc_records_peer_tls(claim)),
+            };
+            Some(data.to_string())
+        };
+        let delete = self.desired.retention == RetentionPolicy::Delete;
+        let mut refused = None;
+        for (ordinal, claim) in &live.claims {
+            let is_owned = observe::is_owned_by(claim, &identity.uid);
+            let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
+            let is_marked = stateful_set::has_desired_metadata(claim, &self.desired.claims);
+            let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
+            let terminating = claim.metadata.deletion_timestamp.is_some();
+            let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
+            let member = data_of(claim).or_else(|| recorded.clone());
+            let as_is = is_owned == delete && is_marked && member == recorded;
+            // For a paused cluster, only remove owner references so that volumes are retained.
+            let is_left_alone = self.desired.paused && (delete || !is_owned);
+            if as_is || may_wait || terminating || is_left_alone || !self.is_spec_current().await? {
+                continue;
+            }
+            let written = if is_owned && !delete {
+                self.remove_owner_reference(claim).await
+            } else {
+                let name = identity.pvc_name(*ordinal);
+                let rendered =
+                    stateful_set::claim_ownership_patch(self.desired, &name, member.as_deref());
+                self.server_side_apply(Some(claim), &rendered).await
+            };
+            match written {
+                Err(failed) if failed.non_transient_error().is_some() => {
+                    refused = refused.or(Some(failed))
+                }
+                written => written?,
+            }
+        }
+        refused.map_or(Ok(()), Err)
+    }
+
+    /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
+    /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
+    async fn remove_owner_reference(
+        &self,
+        claim: &PersistentVolumeClaim,
+    ) -> Result<(), WriteFailed> {
+        let uid = &self.desired.identity.uid;
+        let owners = claim.owner_references().iter();
+        let remaining: Vec<_> = owners.filter(|owner| owner.uid != *uid).collect();
+        let change = json!({"metadata": {
+            "uid": claim.uid(),
+            "resourceVersion": claim.resource_version(),
+            "ownerReferences": remaining,
+        }});
+        let (name, what) = (claim.name_any(), "the volume claim");
+        self.patch_if_unchanged::<PersistentVolumeClaim>(name, Patch::Merge, change, what)
+            .await
+            .map(drop)
+    }
+}

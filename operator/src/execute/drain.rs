@@ -1,0 +1,111 @@
+//! Takes a member out of the client Service before it is stopped or removed, and puts it back if that is called off.
+//!
+//! The operator sets the pod's serving label to `false`, waits until the EndpointSlices no longer list the pod, and
+//! then gives kube-proxy time to follow. A drain only spares clients a delay, so it never blocks the action for good.
+
+use std::time::Duration;
+
+use k8s_openapi::api::{core::v1::Pod, discovery::v1::EndpointSlice};
+use kube::api::ListParams;
+use tokio::time::Instant;
+use tracing::debug;
+
+use super::{DeferReason, Executor, StepResult};
+use crate::{
+    observe::{Observed, PodView},
+    plan::{Action, Plan},
+    resources::pod,
+};
+
+/// The time for kube-proxy to apply a changed EndpointSlice, which no API reports. By default, kube-proxy syncs its
+/// rules at most once a second (`minSyncPeriod`).
+const PROXY_SYNC_DELAY: Duration = Duration::from_millis(1500);
+/// How long the pod may stay listed before the action goes ahead anyway. The EndpointSlice controller may be down, or
+/// another controller may keep resetting the label.
+const ENDPOINT_UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
+const ENDPOINT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Executor<'_> {
+    /// Advances the drain that `action` needs. Defers the action until new connections no longer reach the member.
+    pub(super) async fn drain_member(&self, action: &Action, observed: &Observed) -> StepResult {
+        let Some(target) = action.member_to_drain(observed) else { return Ok(Ok(())) };
+        let Some(pod) = observed.pods.get(&target) else { return Ok(Ok(())) };
+        let draining = |retry_in| Ok(Err(DeferReason::Draining { retry_in }));
+        let progress = self.memory.drain_progress(self.cluster, &pod.uid);
+        let is_overdue = progress.began.elapsed() >= ENDPOINT_UPDATE_TIMEOUT;
+        if is_overdue && progress.unlisted_since.is_none() {
+            return Ok(Ok(()));
+        }
+        match self.update_serving_labels(target, observed).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => return draining(ENDPOINT_POLL_INTERVAL),
+            // For example, an admission policy forbids changing a pod's labels.
+            Err(failed) if failed.non_transient_error().is_some() => {
+                debug!(%failed, "failed to drain the member; continuing without a drain");
+                return Ok(Ok(()));
+            }
+            Err(failed) => return Err(failed),
+        }
+        let Some(since) = progress.unlisted_since else {
+            if self.is_listed_as_ready(pod).await {
+                return draining(ENDPOINT_POLL_INTERVAL);
+            }
+            self.memory.set_unlisted_since(self.cluster, Some(Instant::now()));
+            return draining(PROXY_SYNC_DELAY);
+        };
+        match PROXY_SYNC_DELAY.saturating_sub(since.elapsed()) {
+            Duration::ZERO => Ok(Ok(())),
+            left => draining(left),
+        }
+    }
+
+    /// Labels the pods that an earlier release created, and then `target` as drained. Returns a reason to wait until
+    /// the cache shows these labels.
+    async fn update_serving_labels(&self, target: u32, observed: &Observed) -> StepResult {
+        let mut others =
+            observed.pods.iter().filter(|(it, pod)| **it != target && !pod.terminating);
+        let unlabelled = others.find(|(_, pod)| pod.serving_label.is_none());
+        let own =
+            || observed.pods.get_key_value(&target).filter(|it| it.1.serving_label != Some(false));
+        let Some((&ordinal, pod)) = unlabelled.or_else(own) else { return Ok(Ok(())) };
+        self.memory.set_unlisted_since(self.cluster, None);
+        let written = self.set_serving_label(ordinal, pod, ordinal != target).await?;
+        Ok(written.and(Err(DeferReason::Stale("the pod"))))
+    }
+
+    /// Puts the members back into the client Service whose drain `plan` no longer needs. A failure must not block the
+    /// plan, and the next reconcile tries again.
+    pub(crate) async fn undrain_members(&self, plan: &Plan, observed: &Observed) {
+        if plan.action.as_ref().and_then(|it| it.member_to_drain(observed)).is_none() {
+            self.memory.forget_drain(self.cluster);
+        }
+        for ordinal in plan.members_to_undrain(self.desired, observed) {
+            let Some(pod) = observed.pods.get(&ordinal) else { continue };
+            if let Err(failed) = self.set_serving_label(ordinal, pod, true).await {
+                debug!(%failed, "failed to put a member back into the client Service");
+            }
+        }
+    }
+
+    async fn set_serving_label(&self, ordinal: u32, seen: &PodView, serves: bool) -> StepResult {
+        let change = pod::serving_label_patch(&seen.uid, &seen.revision, serves);
+        let name = self.desired.identity.member_name(ordinal);
+        self.strategic_patch::<Pod>(name, change, "the pod").await
+    }
+
+    /// Whether the client Service may still list `pod` as a ready endpoint. The role of an earlier release may not list
+    /// EndpointSlices; the operator then relies on [`PROXY_SYNC_DELAY`] alone.
+    async fn is_listed_as_ready(&self, pod: &PodView) -> bool {
+        let service = self.desired.identity.client_service_name();
+        let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
+        let slices = match self.namespaced_api::<EndpointSlice>().list(&params).await {
+            Ok(list) => list.items,
+            Err(error) => return !matches!(error, kube::Error::Api(it) if it.code == 403),
+        };
+        slices.iter().flat_map(|slice| &slice.endpoints).any(|endpoint| {
+            let uid = endpoint.target_ref.as_ref().and_then(|it| it.uid.as_ref());
+            uid == Some(&pod.uid)
+                && endpoint.conditions.as_ref().is_none_or(|it| it.ready != Some(false))
+        })
+    }
+}

@@ -1,0 +1,40 @@
+//! How far the drain of a member has come. An operator that loses this state waits again from the start.
+
+use tokio::time::Instant;
+
+use super::ReconcileMemory;
+use crate::api::EtcdCluster;
+
+#[derive(Clone)]
+pub(crate) struct DrainProgress {
+    pod_uid: String,
+    pub(crate) began: Instant,
+    /// When the operator first saw that the client Service no longer lists the pod.
+    pub(crate) unlisted_since: Option<Instant>,
+}
+
+impl ReconcileMemory {
+    /// Returns the progress of draining the pod with this UID. The first call for a pod starts the clock.
+    pub(crate) fn drain_progress(&self, cluster: &EtcdCluster, pod_uid: &str) -> DrainProgress {
+        self.with_cluster_memory(cluster, |state| {
+            let known = state.drain.take().filter(|it| it.pod_uid == pod_uid);
+            let progress = known.unwrap_or_else(|| {
+                let (pod_uid, began) = (pod_uid.to_owned(), Instant::now());
+                Box::new(DrainProgress { pod_uid, began, unlisted_since: None })
+            });
+            (**state.drain.insert(progress)).clone()
+        })
+    }
+
+    pub(crate) fn set_unlisted_since(&self, cluster: &EtcdCluster, since: Option<Instant>) {
+        self.with_cluster_memory(cluster, |state| {
+            if let Some(drain) = &mut state.drain {
+                drain.unlisted_since = since;
+            }
+        });
+    }
+
+    pub(crate) fn forget_drain(&self, cluster: &EtcdCluster) {
+        self.with_cluster_memory(cluster, |state| state.drain = None);
+    }
+}

@@ -1,0 +1,65 @@
+//! Decides which member must leave the client Service before the plan's action stops or removes it.
+//!
+//! A client that loses its connection reconnects through the Service. If the Service still lists the stopped member,
+//! the connection is refused, and gRPC waits a second before it tries again.
+//!
+//! Invariants: the last pod that serves clients is never drained. Repairs do not wait for a drain.
+
+use super::{Action, DataLoss, Plan, RemovalReason};
+use crate::{
+    observe::{Observed, PodView},
+    validate::Desired,
+};
+
+impl Action {
+    /// Returns the ordinal of the member that must leave the client Service before this action.
+    #[must_use]
+    pub fn member_to_drain(&self, observed: &Observed) -> Option<u32> {
+        use RemovalReason::{DataLost, ScaleDown, VolumeOutdated};
+        let target = match self {
+            Self::RestartPod { ordinal, why, .. } if why.can_be_postponed() => *ordinal,
+            Self::RemoveMember {
+                ordinal,
+                why: ScaleDown | VolumeOutdated | DataLost(DataLoss::VolumeGoing),
+                ..
+            } => *ordinal,
+            _ => return None,
+        };
+        let serves = |pod: &PodView| pod.is_served && !pod.terminating;
+        let mut others = observed.pods.iter().filter(|(ordinal, _)| **ordinal != target);
+        let can_drain = template_has_serving_label(observed)
+            && observed.pods.get(&target).is_some_and(serves)
+            && others.any(|(_, pod)| serves(pod) && pod.serving_label != Some(false));
+        can_drain.then_some(target)
+    }
+}
+
+impl Plan {
+    /// Returns the members that were drained for an action that is no longer planned, and must serve clients again.
+    #[must_use]
+    pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
+        let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));
+        let is_member = |ordinal: u32| {
+            observed.membership.members().is_none_or(|members| {
+                let mut urls = members.iter().map(|it| &it.peer_urls);
+                urls.any(|it| desired.identity.ordinal_of_member(it) == Some(ordinal))
+            })
+        };
+        let pods = observed.pods.iter();
+        let drained = pods.filter(|(_, pod)| pod.serving_label == Some(false) && !pod.terminating);
+        drained.map(|(it, _)| *it).filter(|it| Some(*it) != target && is_member(*it)).collect()
+    }
+}
+
+/// Whether the client Service must select pods by their serving label. It does so only during a drain, and only if
+/// every present and future pod has the label, so that no other pod drops out of the Service.
+pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
+    let pods = || observed.pods.values();
+    template_has_serving_label(observed)
+        && pods().any(|pod| pod.serving_label == Some(false) && pod.is_served)
+        && pods().all(|pod| pod.serving_label.is_some() || pod.terminating)
+}
+
+fn template_has_serving_label(observed: &Observed) -> bool {
+    observed.stateful_set.as_ref().is_some_and(|set| set.has_serving_label)
+}

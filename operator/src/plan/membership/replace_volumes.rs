@@ -1,0 +1,145 @@
+//! Moves the members to another StorageClass or to smaller volumes, by replacing them one at a time.
+//!
+//! The operator first recreates the StatefulSet, whose volume claim template is immutable, and adds a spare member. It
+//! then removes a member with an outdated PVC, and `grow` fills the gap. When no such member is left, or the maintenance
+//! window closes, `shrink` removes the spare.
+//!
+//! Invariants: a member is removed only while `spec.size` other voters are healthy and have caught up. Each step follows
+//! from the observed PVCs, so a reverted edit is just another replacement.
+
+use jiff::Timestamp;
+
+use super::{evacuate, shrink::DEAD_MEMBER_TIMEOUT, steps};
+use crate::{
+    etcd::{Member, MemberStatusResponse},
+    plan::{
+        Action, Cluster, RemovalReason, Waiting,
+        outcome::RuleOutcome,
+        pods::{fence, maintenance, rollout},
+        storage::outdated_volumes as volumes,
+    },
+};
+
+pub(in crate::plan) fn replace_outdated_volumes(
+    cluster: &Cluster<'_>,
+    now: Timestamp,
+) -> RuleOutcome {
+    let Cluster { desired, observed, .. } = *cluster;
+    if let Some(action) = remove_learner_with_withdrawn_class(cluster) {
+        return RuleOutcome::Act(action);
+    }
+    if !is_replacement_needed(cluster) || cluster.gate.unhealthy_voters().next().is_some() {
+        return RuleOutcome::Settled;
+    }
+    if maintenance::is_outside_maintenance_window(desired, now) {
+        let what = "replacing the members' volumes".to_owned();
+        let waiting = maintenance::wait_for_window(desired, observed, now, what);
+        return waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait);
+    }
+    if volumes::is_claim_template_outdated(desired, observed) {
+        return wait_until(cluster, "the StatefulSet has the new volume claim template".to_owned());
+    }
+    let is_complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
+    let has_spare = cluster.voter_count() == desired.size + 1;
+    if cluster.has_learners()
+        || !(has_spare || is_complete && cluster.voter_count() == desired.size)
+    {
+        return RuleOutcome::Settled;
+    }
+    match rollout::disruption_blocker(cluster) {
+        Some(why) => wait_until(cluster, why),
+        None if has_spare => remove_next_member(cluster),
+        None => steps::add_learner(cluster),
+    }
+}
+
+/// Whether one member more than `spec.size` must stay, because it lets the replacement go on. It is given up if a voter
+/// stays down, because an even number of voters tolerates no more failures than one fewer.
+pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp) -> bool {
+    let is_down_for_long = |(ordinal, member): (u32, &Member)| {
+        let status = cluster.observed.member_status_by_id(member.id);
+        let since = status.and_then(|it| Some(it.last_seen.as_ref()?.0));
+        // A voter that has never answered has no `lastSeen`.
+        let is_new = status.is_none_or(|it| it.version.is_none());
+        let since =
+            since.or_else(|| cluster.observed.pods.get(&ordinal)?.created.filter(|_| is_new));
+        cluster.observed.report_by_id(member.id).is_none()
+            && since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
+    };
+    u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
+        && is_replacement_needed(cluster)
+        && !maintenance::is_outside_maintenance_window(cluster.desired, now)
+        && !cluster.voters().any(is_down_for_long)
+}
+
+pub(in crate::plan) fn has_outdated_volume(cluster: &Cluster<'_>, ordinal: u32) -> bool {
+    let claim = cluster.observed.claims.get(&ordinal);
+    claim.is_some_and(|claim| volumes::is_outdated(cluster.desired, claim))
+}
+
+fn outdated_voters<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a Member)> {
+    cluster.voters().filter(|(ordinal, _)| has_outdated_volume(cluster, *ordinal))
+}
+
+/// Whether a voter has an outdated PVC, and nothing that the user must resolve first prevents its replacement.
+fn is_replacement_needed(cluster: &Cluster<'_>) -> bool {
+    let Cluster { desired, observed, .. } = *cluster;
+    outdated_voters(cluster).next().is_some()
+        && desired.refused.is_none()
+        && cluster.others.is_empty()
+        && volumes::oversized_database(desired, observed).is_none()
+        && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
+        && fence::wait_while_fenced(cluster).is_none()
+        && !evacuate::has_voter_on_deleted_pvc(cluster)
+}
+
+/// Removes a learner that waits for a volume of a StorageClass that the user no longer asks for.
+fn remove_learner_with_withdrawn_class(cluster: &Cluster<'_>) -> Option<Action> {
+    let Cluster { desired, observed, .. } = *cluster;
+    let (ordinal, learner) = cluster.learners().find(|(ordinal, learner)| {
+        let claim = observed.claims.get(ordinal).filter(|_| !learner.has_started());
+        claim.is_some_and(|it| volumes::is_unbound_and_superseded(desired, observed, it))
+    })?;
+    Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
+}
+
+/// Recreates the StatefulSet to change its volume claim template, unless that would lose something that only the
+/// StatefulSet records: the applied pod template, or the last valid spec. Dropping a withdrawn StorageClass starts no
+/// replacement, so it does not wait for the maintenance window.
+pub(in crate::plan) fn update_claim_template(
+    cluster: &Cluster<'_>,
+    now: Timestamp,
+) -> Option<Action> {
+    let Cluster { desired, observed, .. } = *cluster;
+    let is_due = is_replacement_needed(cluster)
+        && !maintenance::is_outside_maintenance_window(desired, now)
+        && volumes::is_claim_template_outdated(desired, observed);
+    let set = observed.stateful_set.as_ref().filter(|set| !set.terminating)?;
+    let is_safe = set.template.as_ref() == Some(&desired.template_hash)
+        && desired.refused.is_none()
+        && desired.version_refused.is_none()
+        && !rollout::is_rendered_by_newer_operator(observed);
+    (is_safe && (is_due || volumes::has_abandoned_class(desired, observed)))
+        .then(|| Action::RecreateStatefulSet { uid: set.uid.clone() })
+}
+
+/// Removes a voter with an outdated PVC. The leader goes last, so that leadership moves only once.
+fn remove_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
+    let is_follower = |member: &Member| cluster.observed.leader() != Some(member.id);
+    let next = outdated_voters(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
+    let Some((ordinal, member)) = next else { return RuleOutcome::Settled };
+    if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
+        return wait_until(cluster, refusal.to_string());
+    }
+    if is_follower(member) {
+        let why = RemovalReason::VolumeOutdated;
+        return RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
+    }
+    let why = "another voter can take over leadership".to_owned();
+    let transfer = steps::transfer_leadership(cluster, ordinal, member.id);
+    transfer.map_or_else(|| wait_until(cluster, why), RuleOutcome::Act)
+}
+
+fn wait_until(cluster: &Cluster<'_>, why: String) -> RuleOutcome {
+    RuleOutcome::Wait(Waiting::VolumeReplacement { left: outdated_voters(cluster).count(), why })
+}

@@ -1,0 +1,118 @@
+//! Finds the PVCs that must be replaced, because the user has changed the StorageClass or lowered the size.
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+
+use crate::{
+    api::extra_wal_bytes,
+    cluster::defaults::database_capacity_bytes,
+    k8s::quantity,
+    observe::{ClaimView, Observed},
+    resources::stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, REPLACEABLE_ANNOTATION},
+    validate::Desired,
+};
+
+/// Whether the user's edits of the StorageClass and the size may replace PVCs. See [`REPLACEABLE_ANNOTATION`].
+fn is_replacement_allowed(desired: &Desired) -> bool {
+    desired.claims.annotations.contains_key(REPLACEABLE_ANNOTATION)
+}
+
+/// Whether `claim` must be replaced to match the spec.
+pub(in crate::plan) fn is_outdated(desired: &Desired, claim: &ClaimView) -> bool {
+    is_changing_class(desired, claim) || is_oversized(desired, claim)
+}
+
+/// Whether `claim` must be replaced with a PVC of another StorageClass.
+pub(in crate::plan) fn is_changing_class(desired: &Desired, claim: &ClaimView) -> bool {
+    claim.class.is_some() && desired.storage_class.is_some() && has_other_class(desired, claim)
+}
+
+fn has_other_class(desired: &Desired, claim: &ClaimView) -> bool {
+    let wanted = desired.storage_class.as_deref().unwrap_or_default();
+    is_replacement_allowed(desired)
+        && claim.class != desired.storage_class
+        && original_request(claim).is_none_or(|(class, _)| class != wanted)
+}
+
+/// Whether `claim` is larger than the spec because the user lowered the size, and not because it was enlarged by hand.
+fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
+    let exceeds_spec = |size: &Quantity| quantity::is_less(&desired.storage_size, size);
+    let largest = desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION);
+    may_change_size(desired, claim)
+        && largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
+        && claim.requested.as_ref().is_some_and(exceeds_spec)
+        && claim.capacity.as_ref().is_none_or(exceeds_spec)
+}
+
+fn may_change_size(desired: &Desired, claim: &ClaimView) -> bool {
+    is_replacement_allowed(desired)
+        && original_request(claim).is_none_or(|(_, size)| size != desired.storage_size.0)
+}
+
+/// Returns the StorageClass and the size that the operator asked for, before any admission webhook changed them.
+fn original_request(claim: &ClaimView) -> Option<(&str, &str)> {
+    claim.created_for.as_ref()?.split_once('/')
+}
+
+fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
+    observed.claims.values().any(|it| is_oversized(desired, it))
+}
+
+/// The share of a smaller volume's quota that the database may take, so that it can still grow.
+const MAX_QUOTA_PERCENT: i128 = 80;
+
+/// Returns the size of the largest database file in bytes, if the volumes must shrink and it would not fit.
+pub(in crate::plan) fn oversized_database(desired: &Desired, observed: &Observed) -> Option<i64> {
+    let largest = observed.reports.values().flatten().map(|it| it.db_size).max()?;
+    let volume = quantity::to_whole_units(&desired.storage_size)?;
+    let options = &desired.options;
+    // etcd needs room for a second copy when it defragments or receives a snapshot.
+    let quota = database_capacity_bytes(volume - extra_wal_bytes(&options.flags)) / 2;
+    let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_PERCENT;
+    (!fits && has_oversized_claim(desired, observed)).then_some(largest)
+}
+
+/// Whether new PVCs get the size in the spec although existing PVCs are larger.
+pub(in crate::plan) fn can_shrink(desired: &Desired, observed: &Observed) -> bool {
+    has_oversized_claim(desired, observed) && oversized_database(desired, observed).is_none()
+}
+
+fn claim_template(observed: &Observed) -> Option<&ClaimView> {
+    observed.stateful_set.as_ref()?.claim_template.as_ref()
+}
+
+/// Whether the StatefulSet's volume claim template would create PVCs other than those that the spec asks for.
+pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &Observed) -> bool {
+    claim_template(observed).is_some_and(|template| {
+        let size = template.requested.as_ref().filter(|_| may_change_size(desired, template));
+        desired.storage_class.is_some() && has_other_class(desired, template)
+            || size.is_some_and(|size| quantity::is_less(size, &desired.storage_size))
+            || is_oversized(desired, template) && can_shrink(desired, observed)
+    })
+}
+
+/// Whether the volume claim template names a StorageClass that is neither in the spec nor in use. The user has then
+/// withdrawn a change of the StorageClass, perhaps because that class does not work.
+pub(in crate::plan) fn has_abandoned_class(desired: &Desired, observed: &Observed) -> bool {
+    claim_template(observed).is_some_and(|template| {
+        let bound = || observed.claims.values().filter(|it| it.bound);
+        template.class.is_some()
+            && has_other_class(desired, template)
+            && bound().next().is_some()
+            && bound().all(|it| it.class != template.class)
+    })
+}
+
+/// Whether `claim` is an unbound PVC of a StorageClass that the user has withdrawn, and a new PVC would get another
+/// one. Such a PVC has no data, and may never be bound.
+pub(in crate::plan) fn is_unbound_and_superseded(
+    desired: &Desired,
+    observed: &Observed,
+    claim: &ClaimView,
+) -> bool {
+    let class_of = |claim| original_request(claim).map(|(class, _)| class);
+    let classes = class_of(claim).zip(claim_template(observed).and_then(class_of));
+    !claim.has_volume()
+        && !claim.terminating
+        && has_other_class(desired, claim)
+        && classes.is_some_and(|(old, new)| old != new)
+}

@@ -1,0 +1,61 @@
+//! Tests which member leaves the client Service before an action, and when it returns.
+
+use operator::{observe::Observed, plan::plan, validate::Desired};
+
+use super::sketch::{NOW, print, read};
+
+fn serving(sketch: &str) -> (Desired, Observed) {
+    let (desired, mut observed) = read(sketch);
+    observed.stateful_set.as_mut().expect("a StatefulSet").has_serving_label = true;
+    for pod in observed.pods.values_mut() {
+        (pod.is_served, pod.serving_label) = (pod.ready, Some(true));
+    }
+    (desired, observed)
+}
+
+fn member_to_drain((desired, observed): &(Desired, Observed)) -> Option<u32> {
+    plan(desired, observed, NOW).action.expect("an action").member_to_drain(observed)
+}
+
+const SCALE_DOWN: &str = "want 1 on 3.5.21\n demo-0 leader\n demo-1 voter\n demo-2 voter";
+
+#[test]
+fn a_serving_member_is_drained_before_its_removal_or_restart() {
+    assert_eq!(member_to_drain(&serving(SCALE_DOWN)), Some(2));
+    let rollout = "want 3 on 3.5.21\n demo-0 leader\n demo-1 voter outdated\n demo-2 voter";
+    assert_eq!(member_to_drain(&serving(rollout)), Some(1));
+}
+
+#[test]
+fn neither_the_only_member_nor_a_broken_one_is_drained() {
+    assert_eq!(member_to_drain(&serving("want 1 on 3.5.21\n demo-0 leader outdated")), None);
+    let broken = "want 3 on 3.5.21\n demo-0 leader\n demo-1 voter dead outdated\n demo-2 voter";
+    assert_eq!(member_to_drain(&serving(broken)), None);
+}
+
+#[test]
+fn no_member_is_drained_while_new_pods_would_lack_the_label() {
+    let mut state = serving(SCALE_DOWN);
+    state.1.stateful_set.as_mut().expect("a StatefulSet").has_serving_label = false;
+    assert_eq!(member_to_drain(&state), None);
+}
+
+#[test]
+fn a_drained_member_returns_if_the_edit_is_reverted() {
+    let (mut desired, mut observed) = serving(SCALE_DOWN);
+    observed.pods.get_mut(&2).expect("a pod").serving_label = Some(false);
+    let to_undrain =
+        |desired: &Desired| plan(desired, &observed, NOW).members_to_undrain(desired, &observed);
+    assert_eq!(to_undrain(&desired), [0_u32; 0]);
+    desired.size = 3;
+    assert_eq!(to_undrain(&desired), [2]);
+}
+
+#[test]
+fn leadership_moves_to_a_member_that_stays() {
+    let (desired, mut observed) =
+        read("want 1 on 3.5.21\n demo-0 voter\n demo-1 voter\n demo-2 leader");
+    observed.reports.get_mut(&1).expect("a member").as_mut().expect("a report").applied_index += 1;
+    let planned = print(&plan(&desired, &observed, NOW));
+    assert!(planned.ends_with("move leadership from member 2 to member 0"), "{planned}");
+}

@@ -1,0 +1,115 @@
+//! Tests the replacement of members after a change of the StorageClass or a smaller size.
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use operator::{
+    api::Maintenance,
+    observe::{ClaimView, Observed},
+    plan::{audit::audit, plan},
+    resources::stateful_set::REPLACEABLE_ANNOTATION,
+    validate::Desired,
+};
+
+use super::sketch::{NOW, print, read};
+
+const THREE: &str = "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 leader";
+
+/// Reads a cluster whose spec and claim template name the class `fast`. Only the PVCs in `moved` have that class.
+fn moving(sketch: &str, moved: &[u32]) -> (Desired, Observed) {
+    let (mut desired, mut observed) = read(sketch);
+    desired.storage_class = Some("fast".to_owned());
+    desired.claims.annotations.insert(REPLACEABLE_ANNOTATION.to_owned(), "uid".to_owned());
+    for (ordinal, claim) in &mut observed.claims {
+        claim.class = Some(if moved.contains(ordinal) { "fast" } else { "slow" }.to_owned());
+    }
+    set_template_class(&mut observed, "fast");
+    (desired, observed)
+}
+
+fn set_template_class(observed: &mut Observed, class: &str) {
+    let (class, created_for) = (Some(class.to_owned()), Some(format!("{class}/1Gi")));
+    let set = observed.stateful_set.as_mut().expect("a StatefulSet");
+    set.claim_template = Some(ClaimView { class, created_for, ..ClaimView::default() });
+}
+
+#[track_caller]
+fn assert_step((desired, observed): &(Desired, Observed), expected: &str) {
+    let plan = plan(desired, observed, NOW);
+    assert_eq!(audit(desired, observed, &plan), []);
+    assert!(print(&plan).contains(expected), "{}", print(&plan));
+}
+
+#[test]
+fn the_claim_template_changes_before_a_spare_member_is_added() {
+    let mut state = moving(THREE, &[]);
+    assert_step(&state, "add member 3 as learner");
+    set_template_class(&mut state.1, "slow");
+    assert_step(&state, "recreate the StatefulSet");
+    assert_step(&moving(&format!("{THREE}\n demo-3 learner started"), &[3]), "promote member 3");
+}
+
+#[test]
+fn followers_are_replaced_first_and_the_spare_is_removed_last() {
+    let four = format!("{THREE}\n demo-3 voter");
+    assert_step(&moving(&four, &[3]), "remove member 1 to add it again");
+    assert_step(&moving(&four, &[0, 1, 3]), "move leadership from member 2 to member 0");
+    let done = moving(&four, &[0, 1, 2, 3]);
+    assert!(print(&plan(&done.0, &done.1, NOW)).ends_with("remove member 3"));
+}
+
+#[test]
+fn no_member_is_removed_until_all_copies_are_current() {
+    for (spare, reason) in [("down", "MemberUnhealthy"), ("unready", "ReplacingVolumes")] {
+        let mut state = moving(&format!("{THREE}\n demo-3 voter {spare}"), &[3]);
+        state.1.pods.get_mut(&3).expect("a pod").created = Some(NOW);
+        assert_step(&state, &format!("nothing to do; waits: {reason}"));
+    }
+}
+
+#[test]
+fn the_replacement_waits_for_the_maintenance_window() {
+    let mut state = moving(THREE, &[]);
+    state.0.maintenance = Some(Maintenance { windows: Vec::new() });
+    assert_step(&state, "nothing to do; waits: OutsideWindow");
+}
+
+#[test]
+fn a_class_that_an_earlier_release_rejected_stays_rejected() {
+    let mut state = moving(THREE, &[]);
+    state.0.claims.annotations.clear();
+    assert_step(&state, "nothing to do; waits: StorageClassRefused");
+}
+
+#[test]
+fn a_pvc_that_a_webhook_changed_is_not_replaced_again() {
+    let mut state = moving(THREE, &[0, 1]);
+    state.1.claims.get_mut(&2).expect("a PVC").created_for = Some("fast/1Gi".to_owned());
+    assert_step(&state, "nothing to do; waits: StorageClassRefused");
+}
+
+#[test]
+fn volumes_shrink_only_if_the_database_fits() {
+    let mut state = moving(THREE, &[0, 1, 2]);
+    state.0.claims.annotations.insert("etcd.etcd.io/largest-spec-size".into(), "8Gi".into());
+    for claim in state.1.claims.values_mut() {
+        claim.requested = Some(Quantity("8Gi".into()));
+    }
+    for (mebibytes, step) in [(200, "add member 3"), (210, "waits: VolumeShrinkRefused")] {
+        state.1.reports.get_mut(&1).expect("a member").as_mut().expect("a report").db_size =
+            mebibytes << 20;
+        assert_step(&state, step);
+        assert_eq!(plan(&state.0, &state.1, NOW).shrinks_volumes, mebibytes == 200);
+    }
+}
+
+#[test]
+fn a_missing_member_is_added_before_the_claim_template_changes() {
+    let mut state = moving("want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 leader", &[]);
+    set_template_class(&mut state.1, "slow");
+    assert_step(&state, "add member 2 as learner");
+}
+
+#[test]
+fn a_spare_whose_pod_is_being_deleted_is_not_promoted() {
+    let state = moving(&format!("{THREE}\n demo-3 learner started terminating"), &[3]);
+    assert_step(&state, "nothing to do; waits: LearnerStarting");
+}
