@@ -12,6 +12,11 @@ use super::{
     hex, read_bundle,
 };
 
+/// Limits on each certificate bundle of the join Secret. The operator checks the signatures of every pair of certificates from two
+/// bundles, on the thread that serves all clusters.
+const MAX_BUNDLE_CERTIFICATES: usize = 16;
+const MAX_BUNDLE_BYTES: usize = 64 << 10;
+
 /// The name and password of an etcd user.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PasswordLogin {
@@ -61,6 +66,17 @@ pub(crate) enum InvalidJoinSecret {
     #[error("has a {0} that is not a PEM certificate bundle")]
     NotABundle(&'static str),
     #[error(
+        "has a {0} with more than 16 certificates or 64 KiB: keep only the certificates that the \
+         joined cluster uses"
+    )]
+    BundleTooLarge(&'static str),
+    #[error(
+        "has no CA in ca.crt that signed tls.crt, so the new members would reject the existing \
+         clients: append the CA of the client certificates to ca.crt (client-ca.crt in the TLS \
+         Secret of an EtcdCluster)"
+    )]
+    UnknownClientCa,
+    #[error(
         "has a {key} that does not belong to {certificate}, or is encrypted, or has an unsupported \
          type: use RSA with 2048 bits or more, ECDSA with P-256 or P-384, or Ed25519"
     )]
@@ -88,13 +104,7 @@ impl JoinCredentials {
         if let Some((has, lacks)) = needs.find(|(a, b)| text(a).is_some() && text(b).is_none()) {
             return Err(InvalidJoinSecret::Incomplete { has, lacks });
         }
-        let bundle = |key: &'static str| {
-            let entries = read_bundle(value(key).unwrap_or_default());
-            let entries = entries.map_err(|_| InvalidJoinSecret::NotABundle(key))?;
-            let all: Vec<String> = entries.into_iter().map(|it| it.pem).collect();
-            let is_valid = all.iter().all(|it| inspect_leaf(it, |_| ()).is_ok());
-            is_valid.then_some(all).ok_or(InvalidJoinSecret::NotABundle(key))
-        };
+        let bundle = |key: &'static str| parse_bundle(key, value(key).unwrap_or_default());
         let (server_cas, peers) = (bundle("ca.crt")?, bundle("peer-ca.crt")?);
         let chain = [bundle("tls.crt")?.concat()];
         let client = text("tls.key").map(|key| find_pair(&chain, &key, "tls.key", "tls.crt"));
@@ -103,7 +113,10 @@ impl JoinCredentials {
         let (client, peer_signer) = (client.transpose()?, signer.transpose()?);
         // A CA that only signs server certificates must not gain the power to admit clients.
         let signs_client = |ca: &&String| client.as_ref().is_some_and(|it| it.is_signed_by(ca));
-        let clients = server_cas.iter().filter(signs_client).cloned().collect();
+        let clients: Vec<String> = server_cas.iter().filter(signs_client).cloned().collect();
+        if client.is_some() && clients.is_empty() {
+            return Err(InvalidJoinSecret::UnknownClientCa);
+        }
         // `kubectl create secret --from-file` keeps the file's last line break.
         let line = |key| text(key).map(|it| it.trim_end_matches(['\r', '\n']).to_owned());
         let login = line("username").zip(line("password"));
@@ -131,7 +144,11 @@ impl JoinCredentials {
         if !cas.peers.is_empty() {
             extend_without_duplicates(&mut cas.clients, &edited.cas.clients);
             extend_without_duplicates(&mut cas.peers, &edited.cas.peers);
-            cas.peer_signer = edited.cas.peer_signer.clone().or(cas.peer_signer);
+            cas.clients.truncate(MAX_BUNDLE_CERTIFICATES);
+            cas.peers.truncate(MAX_BUNDLE_CERTIFICATES);
+            let signer = edited.cas.peer_signer.clone();
+            let signer = signer.filter(|it| cas.peers.contains(&it.certificate));
+            cas.peer_signer = signer.or(cas.peer_signer);
         }
         Self { cas, former_peer_cas: self.former_peer_cas.clone(), ..edited }
     }
@@ -170,6 +187,20 @@ impl JoinCredentials {
             problem: None,
         })
     }
+}
+
+/// Splits `file`, the value of `key` in the join Secret, into certificates.
+fn parse_bundle(key: &'static str, file: &[u8]) -> Result<Vec<String>, InvalidJoinSecret> {
+    if file.len() > MAX_BUNDLE_BYTES {
+        return Err(InvalidJoinSecret::BundleTooLarge(key));
+    }
+    let entries = read_bundle(file).map_err(|_| InvalidJoinSecret::NotABundle(key))?;
+    if entries.len() > MAX_BUNDLE_CERTIFICATES {
+        return Err(InvalidJoinSecret::BundleTooLarge(key));
+    }
+    let all: Vec<String> = entries.into_iter().map(|it| it.pem).collect();
+    let is_valid = all.iter().all(|it| inspect_leaf(it, |_| ()).is_ok());
+    is_valid.then_some(all).ok_or(InvalidJoinSecret::NotABundle(key))
 }
 
 pub(super) fn extend_without_duplicates(all: &mut Vec<String>, more: &[String]) {

@@ -115,3 +115,39 @@ fn a_forgotten_secret_does_not_bring_back_the_old_peer_ca() {
     assert_eq!((moving_out.cas.peers.len(), moving_out.cas.peer_signer), (0, None));
     assert_eq!(moving_out.login, joined.login);
 }
+
+#[test]
+fn a_client_certificate_needs_its_ca_in_the_secret() {
+    let client = kubeadm_ca().issue_server_certificate(&[], now()).expect("a certificate");
+    let other = ClusterCas::new("company", now()).expect("CAs").clients.current;
+    let parsed = parse(&[
+        ("ca.crt", &other.certificate),
+        ("tls.crt", &client.certificate),
+        ("tls.key", &client.key),
+    ]);
+    assert_eq!(parsed, Err(InvalidJoinSecret::UnknownClientCa));
+}
+
+#[test]
+fn an_oversized_bundle_is_rejected() {
+    let ca = kubeadm_ca().certificate;
+    let parse_cas = |bundle: String| parse(&[("ca.crt", bundle.as_str())]).map(drop);
+    let too_large = Err(InvalidJoinSecret::BundleTooLarge("ca.crt"));
+    assert_eq!(parse_cas(ca.repeat(MAX_BUNDLE_CERTIFICATES)), Ok(()));
+    assert_eq!(parse_cas(ca.repeat(MAX_BUNDLE_CERTIFICATES + 1)), too_large);
+    assert_eq!(parse_cas(format!("{ca}{}", " ".repeat(MAX_BUNDLE_BYTES))), too_large);
+}
+
+#[test]
+fn edits_of_the_secret_do_not_accumulate_cas_without_limit() {
+    let joined = kubeadm_credentials("");
+    let many: Vec<String> = (0..MAX_BUNDLE_CERTIFICATES).map(|it| format!("CA {it}")).collect();
+    let last = many.last().cloned().expect("a CA");
+    let peer_signer = Some(CertKeyPair { certificate: last, key: String::new() });
+    let cas = JoinedCas { clients: many.clone(), peers: many, peer_signer };
+    let updated = joined.updated_from(JoinCredentials { cas, ..JoinCredentials::default() }).cas;
+    assert_eq!(updated.clients.len(), MAX_BUNDLE_CERTIFICATES);
+    assert_eq!(updated.peers.len(), MAX_BUNDLE_CERTIFICATES);
+    assert_eq!(updated.peers[0], joined.cas.peers[0]);
+    assert_eq!(updated.peer_signer, joined.cas.peer_signer, "members would not trust the new one");
+}
