@@ -159,6 +159,47 @@ fn a_failing_backup_can_be_waived() {
 #[test]
 fn a_dead_external_member_is_removed_without_waiting_for_the_backup() {
     let (desired, mut observed) = approved("down");
+    observed.others.unreached.insert(0xe1);
     let plan = run_round(&desired, &mut observed, 0);
     assert!(matches!(plan.action, Some(Action::RemoveOther { id: 0xe1, .. })), "{plan:?}");
+}
+
+#[test]
+fn a_member_that_only_the_operator_cannot_query_waits_for_the_backup() {
+    let (desired, mut observed) = approved("down");
+    let plan = run_round(&desired, &mut observed, 0);
+    assert_eq!(plan.action, None);
+    assert_eq!(plan.waiting.expect("a reason").reason(), "BackupBeforeRemoval");
+}
+
+/// A joined cluster with a store, whose `members` include a learner that has caught up.
+fn approved_with_learner(members: &str) -> (Desired, Observed) {
+    let (desired, mut observed) =
+        read(&format!("want 3 on 3.5.21 bootstrapped\n guest\n other etcd0 leader\n {members}"));
+    observed.backups = approved("").1.backups;
+    (desired, observed)
+}
+
+#[test]
+fn external_members_keep_their_majority_until_the_backup_is_complete() {
+    let (desired, mut observed) = approved_with_learner(
+        "other etcd1 voter
+         other etcd2 voter
+         demo-0 voter
+         demo-1 voter
+         demo-2 learner started old
+         dismiss etcd0 etcd1 etcd2",
+    );
+    let name = request_backup(&desired, &mut observed, 0);
+    latest(&mut observed).before_removal.insert(name, true);
+    let complete = run_round(&desired, &mut observed, 2);
+    assert!(matches!(complete.action, Some(Action::Promote { ordinal: 2, .. })), "{complete:?}");
+}
+
+#[test]
+fn the_first_promotion_does_not_wait_for_the_backup_that_needs_it() {
+    let (desired, mut observed) =
+        approved_with_learner("demo-0 learner started old\n dismiss etcd0");
+    let plan = run_round(&desired, &mut observed, 0);
+    assert!(matches!(plan.action, Some(Action::Promote { ordinal: 0, .. })), "{plan:?}");
 }

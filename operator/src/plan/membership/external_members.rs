@@ -36,14 +36,28 @@ pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> boo
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
+/// Returns a reason to delay the promotion that ends the external voters' majority until the backup before their removal
+/// is complete. Otherwise a failing backup would leave neither group with a quorum of its own. The first promotion is
+/// never delayed, because the backup is taken from a managed voter.
+pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
+    let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);
+    let is_approved = externals_not_being_removed(cluster).next().is_none();
+    let has_source = cluster.voters().next().is_some();
+    removal_backup::wait_for_backup(cluster).filter(|_| ends_majority && is_approved && has_source)
+}
+
 /// Removes the next external member whose removal the user has approved. Unhealthy members go first and the leader
 /// last. A healthy member is removed only while all managed voters are healthy. If all external members are to be
 /// removed, a healthy one also stays until any resize has finished.
 pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
-    let next =
-        approved.min_by_key(|it| (cluster.gate.is_healthy(it.id), Some(it.id) == leader, it.id));
+    // A member that only the operator cannot query, for example after a failed login, may be serving.
+    let may_serve = |id: u64| !cluster.observed.others.unreached.contains(&id);
+    let next = approved.min_by_key(|it| {
+        (cluster.gate.is_healthy(it.id), may_serve(it.id), Some(it.id) == leader, it.id)
+    });
     let Some(member) = next.filter(|_| cluster.desired.size > 0) else {
         return RuleOutcome::Settled;
     };
@@ -59,7 +73,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
-    if let Some(waiting) = removal_backup::wait_for_backup(cluster).filter(|_| is_healthy) {
+    if let Some(waiting) = removal_backup::wait_for_backup(cluster).filter(|_| may_serve(member.id)) {
         return RuleOutcome::Wait(waiting);
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {

@@ -87,6 +87,9 @@ fn try_promote(
     if external_members::would_externals_lose_quorum(cluster) {
         return RuleOutcome::Settled;
     }
+    if let Some(waiting) = external_members::wait_for_backup_before_promotion(cluster) {
+        return RuleOutcome::Wait(waiting);
+    }
     match cluster.gate.check_promotion() {
         Ok(()) => RuleOutcome::Act(Action::Promote { ordinal, id: member.id }),
         Err(refusal) => {

@@ -39,7 +39,7 @@ pub(in crate::plan) fn backup_task(desired: &Desired, observed: &Observed) -> Op
     is_missing.then_some(Task::BackUp { name, why: BackupReason::Removal })
 }
 
-/// Returns a reason to wait if a healthy external member must not be removed yet.
+/// Returns a reason to wait if an external member that may be serving must not be removed yet.
 pub(super) fn wait_for_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let backup = backup_name(desired, observed);
