@@ -18,8 +18,8 @@ pub(crate) const MANAGED_ROLE_PREFIX: &str = "etcd-operator/";
 /// Common name of the client certificate that all applications share.
 pub(crate) const SHARED_CLIENT_USER_NAME: &str = "client";
 
-/// A login needs quorum. The timeout leaves time for a status request, which does not.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// A login needs quorum, and its bcrypt check can take seconds on a member with a low CPU limit.
+pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The result of a login with a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +28,21 @@ pub(crate) enum LoginOutcome {
     Admitted,
     /// The user name or the password is wrong.
     Rejected,
-    /// The member did not decide, for example because it has no quorum.
+    /// The member did not decide in time, because it is overloaded or has no quorum.
+    TimedOut,
+    /// The login failed for another reason.
     Unknown,
+}
+
+impl LoginOutcome {
+    fn from_result(result: Result<(), EtcdCallError>) -> Self {
+        match result.map_err(infer_auth_enabled) {
+            Ok(()) | Err(Ok(false)) => Self::Admitted,
+            Err(Ok(true)) => Self::Rejected,
+            Err(Err(EtcdCallError::Undecided(_))) => Self::TimedOut,
+            Err(Err(_)) => Self::Unknown,
+        }
+    }
 }
 
 /// An etcd key range `[first, end)`. If `end` is empty, the range is the single key `first`. If `end` is one zero byte,
@@ -139,11 +152,7 @@ impl MemberClient {
     pub(crate) async fn log_in(&self, username: &str, password: &str) -> LoginOutcome {
         let mut client = self.client.clone();
         let login = client.update_user(Some((username.to_owned(), password.to_owned())));
-        match call_with_timeout(LOGIN_TIMEOUT, login).await.map_err(infer_auth_enabled) {
-            Ok(()) | Err(Ok(false)) => LoginOutcome::Admitted,
-            Err(Ok(true)) => LoginOutcome::Rejected,
-            Err(Err(_)) => LoginOutcome::Unknown,
-        }
+        LoginOutcome::from_result(call_with_timeout(LOGIN_TIMEOUT, login).await)
     }
 
     pub async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {
@@ -235,6 +244,12 @@ mod tests {
         for other in ["etcdserver: leader changed", "etcdserver: too many requests"] {
             assert_eq!(infer(Code::Unavailable, other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn a_slow_login_is_not_a_rejected_one() {
+        let slow = Err(EtcdCallError::Undecided(LOGIN_TIMEOUT));
+        assert_eq!(LoginOutcome::from_result(slow), LoginOutcome::TimedOut);
     }
 
     #[test]

@@ -11,13 +11,16 @@ use std::{
 
 use tokio::time::{Instant, timeout};
 
-use super::PodView;
+use super::{
+    PodView,
+    status_request::{STATUS_TIMEOUT, StatusError},
+};
 use crate::{
     api::EtcdCluster,
     backend::{CONNECT_TIMEOUT, Dial},
     cluster::{desired::Desired, identity::CLIENT_PORT},
     error::error_chain_to_string,
-    etcd::{EtcdCallError, LoginOutcome, MemberClient},
+    etcd::{EtcdCallError, LOGIN_TIMEOUT, LoginOutcome, MemberClient},
     tls::{Certificates, ExternalAccess, TlsClient},
 };
 
@@ -85,6 +88,11 @@ impl ConnectionPool {
 
     pub(super) fn external_access(&self) -> &ExternalAccess {
         &self.external
+    }
+
+    /// Returns the timeout for the status of an external member, which may have to follow a login.
+    pub(super) fn external_status_timeout(&self) -> Duration {
+        if self.external.login.is_some() { STATUS_TIMEOUT + LOGIN_TIMEOUT } else { STATUS_TIMEOUT }
     }
 
     /// Returns the TLS clients to try for an external member at `host`, each with whether it is from the join Secret.
@@ -165,6 +173,19 @@ impl ConnectionPool {
     /// # Errors
     /// A user-facing message if the member is unreachable.
     pub async fn connect_to_url(&self, dial: &dyn Dial, url: &str) -> Result<MemberClient, String> {
+        match self.connect_and_log_in(dial, url).await? {
+            (_, LoginOutcome::Rejected) => Err(StatusError::LoginRejected.to_string()),
+            // Without a login, the member may still report its status.
+            (client, _) => Ok(client),
+        }
+    }
+
+    /// Like [`Self::connect_to_url`], but also returns the outcome of the login, which is `Admitted` if none was due.
+    pub(super) async fn connect_and_log_in(
+        &self,
+        dial: &dyn Dial,
+        url: &str,
+    ) -> Result<(MemberClient, LoginOutcome), String> {
         let (key, now) = (self.url_key(url), Instant::now());
         let pooled = self.lock().get_mut(&key).map(|open| {
             open.used = now;
@@ -181,21 +202,15 @@ impl ConnectionPool {
         };
         let is_due = login_due.is_some_and(|due| due <= Instant::now());
         let Some(login) = self.external.login.as_ref().filter(|_| is_due) else {
-            return Ok(client);
+            return Ok((client, LoginOutcome::Admitted));
         };
-        match client.log_in(&login.username, &login.password).await {
-            LoginOutcome::Admitted => {
-                if let Some(open) = self.lock().get_mut(&key) {
-                    open.login_due = Some(now + LOGIN_RENEWAL_INTERVAL);
-                }
-                Ok(client)
-            }
-            LoginOutcome::Rejected => {
-                Err("etcd rejects the username and password of the join Secret".to_owned())
-            }
-            // The member may still report its status.
-            LoginOutcome::Unknown => Ok(client),
+        let outcome = client.log_in(&login.username, &login.password).await;
+        if outcome == LoginOutcome::Admitted
+            && let Some(open) = self.lock().get_mut(&key)
+        {
+            open.login_due = Some(now + LOGIN_RENEWAL_INTERVAL);
         }
+        Ok((client, outcome))
     }
 
     async fn dial_url(&self, dial: &dyn Dial, url: &str) -> Result<PooledConnection, String> {

@@ -26,7 +26,7 @@ use crate::{
         quorum::quorum_size,
     },
     error::error_chain_to_string,
-    etcd::{Member, MemberStatusResponse},
+    etcd::{LoginOutcome, Member, MemberStatusResponse},
 };
 
 /// The observed state of the members that this operator does not run.
@@ -36,6 +36,8 @@ pub struct ExternalMembers {
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
+    /// Client URLs at which a member runs but has not admitted the operator. No login succeeds without quorum.
+    pub locked: BTreeSet<String>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
     /// Whether the `remove-members` annotation also waives the backup before the removal.
@@ -158,7 +160,8 @@ pub(super) async fn fetch_external_statuses(
     let mut asked: FuturesUnordered<_> = asked.collect();
     let mut answers: BTreeMap<_, _> =
         urls.iter().map(|url| (url.clone(), Err(StatusError::Timeout))).collect();
-    let (mut found, mut deadline) = (BTreeSet::new(), Instant::now() + STATUS_TIMEOUT);
+    let mut found = BTreeSet::new();
+    let mut deadline = Instant::now() + connections.external_status_timeout();
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
         found.extend(answer.as_ref().ok().map(|it: &MemberStatusResponse| it.member_id));
         answers.insert(url, answer);
@@ -175,10 +178,15 @@ async fn fetch_status(
     connections: &ConnectionPool,
 ) -> Result<MemberStatusResponse, StatusError> {
     let asked = async {
-        let client = connections.connect_to_url(dial, url).await.map_err(StatusError::Failed)?;
-        Ok(client.fetch_member_report().await?)
+        let connected = connections.connect_and_log_in(dial, url).await;
+        let (client, login) = connected.map_err(StatusError::Failed)?;
+        if login == LoginOutcome::Rejected {
+            return Err(StatusError::LoginRejected);
+        }
+        client.fetch_member_report().await.map_err(|it| StatusError::after_login(it, login))
     };
-    let answer = timeout(STATUS_TIMEOUT, asked).await.unwrap_or(Err(StatusError::Timeout));
+    let answer = timeout(connections.external_status_timeout(), asked).await;
+    let answer = answer.unwrap_or(Err(StatusError::Timeout));
     if answer.is_err() {
         connections.evict_url_connection(url);
     }
@@ -209,9 +217,10 @@ pub(super) async fn observe_join_target(
         if *answer == Err(StatusError::LoginRequired) {
             return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
+        let may_be_tls = answer.as_ref().is_err_and(|it| !it.is_login_failure());
         match fetch_join_target_at(url, answer, &endpoints, dial, connections).await {
             Ok(found) => return Ok(found),
-            Err(error) if answer.is_err() && url.trim().starts_with("https://") => {
+            Err(error) if may_be_tls && url.trim().starts_with("https://") => {
                 why = format!("{url}: {error}. {TLS_ENDPOINT_ADVICE}");
             }
             Err(error) => why = format!("{url}: {error}"),
@@ -255,10 +264,13 @@ async fn fetch_member_details(
     let mut why = "it advertises no client URL".to_owned();
     for url in member.client_urls.iter().chain(endpoints) {
         let asked = async {
-            let client = connections.connect_to_url(dial, url).await?;
-            client.status().await.map_err(|failed| error_chain_to_string(&failed))
+            let (client, login) = connections.connect_and_log_in(dial, url).await?;
+            if login == LoginOutcome::Rejected {
+                return Err(StatusError::LoginRejected.to_string());
+            }
+            client.status().await.map_err(|it| StatusError::after_login(it, login).to_string())
         };
-        let answer = timeout(STATUS_TIMEOUT, asked).await;
+        let answer = timeout(connections.external_status_timeout(), asked).await;
         if !matches!(answer, Ok(Ok(_))) {
             connections.evict_url_connection(url);
         }

@@ -9,13 +9,13 @@ use tokio::time::timeout;
 
 use super::{
     ConnectionPool, JoinTargetCluster, Observed, connections::parse_endpoint,
-    status_request::STATUS_TIMEOUT,
+    status_request::{STATUS_TIMEOUT, StatusError},
 };
 use crate::{
     api::{JoinStatus, MAX_USERS_PER_CLUSTER},
     backend::{Dial, http_get::HttpGetError},
     error::error_chain_to_string,
-    etcd::{EtcdCallError, MANAGED_ROLE_PREFIX, Member, SHARED_CLIENT_USER_NAME},
+    etcd::{EtcdCallError, LoginOutcome, MANAGED_ROLE_PREFIX, Member, SHARED_CLIENT_USER_NAME},
     k8s::lookup::is_possible_name,
     tls::TlsClient,
 };
@@ -82,9 +82,13 @@ async fn list_roles_as_root(
 ) -> Result<Option<Vec<String>>, String> {
     let mut why = String::new();
     for url in endpoints {
-        why = match connections.connect_to_url(dial, url).await {
-            Ok(client) => match client.list_roles().await {
+        why = match connections.connect_and_log_in(dial, url).await {
+            Ok((_, LoginOutcome::Rejected)) => format!("{url}: {}", StatusError::LoginRejected),
+            Ok((client, login)) => match client.list_roles().await {
                 Ok(roles) => return Ok(Some(roles)),
+                Err(_) if login == LoginOutcome::TimedOut => {
+                    format!("{url}: {}", StatusError::LoginTimedOut)
+                }
                 Err(EtcdCallError::WantsLogin | EtcdCallError::Refused { .. }) => return Ok(None),
                 Err(failed) => format!("{url}: {}", error_chain_to_string(&failed)),
             },

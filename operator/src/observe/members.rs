@@ -39,6 +39,9 @@ pub async fn observe_etcd_members(
         external_members::fetch_external_statuses(urls, expected, dial, connections),
     );
     let locked = record_reports(&mut observed, reports);
+    let denied =
+        answers.iter().filter(|(_, it)| it.as_ref().is_err_and(StatusError::is_login_failure));
+    observed.others.locked = denied.map(|(url, _)| url.clone()).collect();
     let answers = answers.into_iter().map(|(url, it)| (url, it.map_err(|why| why.to_string())));
     // By now, a Service of the external members may route to one of our pods.
     let ours: BTreeSet<u64> = observed.reports.values().flatten().map(|it| it.member_id).collect();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     error::error_chain_to_string,
-    etcd::{EtcdCallError, LOGIN_REQUIRED_MESSAGE},
+    etcd::{EtcdCallError, LOGIN_REQUIRED_MESSAGE, LoginOutcome},
 };
 
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
@@ -18,10 +18,32 @@ pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(
 pub(super) enum StatusError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     LoginRequired,
+    #[error("etcd rejects the username and password of the join Secret")]
+    LoginRejected,
+    #[error(
+        "the login with the password of the join Secret timed out: the member has no quorum, or too \
+         little CPU"
+    )]
+    LoginTimedOut,
     #[error("request timed out")]
     Timeout,
     #[error("{0}")]
     Failed(String),
+}
+
+impl StatusError {
+    /// Describes the failure of a request that followed a login with the outcome `login`.
+    pub(super) fn after_login(failed: EtcdCallError, login: LoginOutcome) -> Self {
+        match (failed, login) {
+            (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,
+            (failed, _) => failed.into(),
+        }
+    }
+
+    /// Whether the member has answered, but has not admitted the operator.
+    pub(super) fn is_login_failure(&self) -> bool {
+        matches!(self, Self::LoginRequired | Self::LoginRejected | Self::LoginTimedOut)
+    }
 }
 
 impl From<EtcdCallError> for StatusError {
@@ -30,5 +52,20 @@ impl From<EtcdCallError> for StatusError {
             EtcdCallError::WantsLogin => Self::LoginRequired,
             other => Self::Failed(error_chain_to_string(&other)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_denial_after_a_slow_login_is_a_timeout_of_a_live_member() {
+        let denied = |login| StatusError::after_login(EtcdCallError::WantsLogin, login);
+        assert_eq!(denied(LoginOutcome::Admitted), StatusError::LoginRequired);
+        assert_eq!(denied(LoginOutcome::TimedOut), StatusError::LoginTimedOut);
+        assert!(denied(LoginOutcome::TimedOut).is_login_failure());
+        let silent = EtcdCallError::Undecided(STATUS_TIMEOUT);
+        assert!(!StatusError::after_login(silent, LoginOutcome::TimedOut).is_login_failure());
     }
 }

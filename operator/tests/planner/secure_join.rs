@@ -5,8 +5,8 @@ use operator::{
     api::TlsMode,
     cluster::desired::{Desired, DesiredTls},
     execute::ActionOutcome,
-    observe::{BackupsView, JoinTargetCluster, LatestBackup, Observed, PeerTlsProblem},
-    plan::{Action, Plan, Task, plan},
+    observe::{BackupsView, JoinTargetCluster, LatestBackup, Membership, Observed, PeerTlsProblem},
+    plan::{Action, Plan, Task, Waiting, plan},
     report,
 };
 
@@ -202,4 +202,26 @@ fn the_first_promotion_does_not_wait_for_the_backup_that_needs_it() {
         approved_with_learner("demo-0 learner started old\n dismiss etcd0");
     let plan = run_round(&desired, &mut observed, 0);
     assert!(matches!(plan.action, Some(Action::Promote { ordinal: 0, .. })), "{plan:?}");
+}
+
+#[test]
+fn no_quorum_recovery_beside_an_external_voter_that_demands_a_login() {
+    let (mut desired, mut observed) = read(
+        "want 3 on 3.6.16 bootstrapped
+         guest
+         other etcd0 voter down
+         demo-0 voter alone
+         dismiss etcd0
+         unavailable 600s",
+    );
+    observed.status.members = report::member_statuses(&desired, &observed, NOW);
+    observed.membership = Membership::Unknown { why: "no leader".to_owned() };
+    let offered = plan(&desired, &observed, NOW).approvals;
+    desired.recovery_token = Some(offered.first().expect("an approval").value.clone());
+    let waiting = |observed: &Observed| plan(&desired, observed, NOW).waiting.expect("a reason");
+    assert!(matches!(waiting(&observed), Waiting::Recovering { .. }));
+
+    observed.others.locked.insert("http://etcd0.old:2379".to_owned());
+    let message = waiting(&observed).to_string();
+    assert!(message.contains("etcd0 still runs"), "{message}");
 }

@@ -135,6 +135,22 @@ fn prepend_remove_externals_advice(
     advice
 }
 
+/// Returns advice if an external voter runs but does not admit the operator, so that its data is unknown. A quorum
+/// recovery beside that voter could cause a split brain.
+pub(super) fn locked_voter_advice(observed: &Observed) -> Option<Advice> {
+    let mut voters = observed.status.members.iter().filter(|it| !it.learner);
+    let voter =
+        voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
+    let message = format!(
+        "the external member {} still runs and may have the newest data, but the operator cannot \
+         log in to it. If the other voters cannot be brought back, save its data directory, stop \
+         the external members permanently, and delete any Service that routes their client URLs to \
+         this cluster; this status condition then shows the next command",
+        voter.name
+    );
+    Some(Advice { message, ..Advice::default() })
+}
+
 /// Returns advice for the user if quorum is lost but an external voter still responds. That voter must be stopped
 /// before a quorum recovery, because otherwise the recovery could cause a split brain.
 fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
