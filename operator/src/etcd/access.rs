@@ -139,6 +139,11 @@ fn infer_auth_enabled(failed: EtcdCallError) -> Result<bool, EtcdCallError> {
     }
 }
 
+/// A JWT has three parts. A simple token has two: a random prefix and a Raft index.
+fn is_jwt(token: &str) -> bool {
+    token.split('.').count() == 3
+}
+
 impl MemberClient {
     /// Whether etcd authentication is enabled. `etcd-client` has no `AuthStatus` call, so this attempts a login and
     /// inspects the error.
@@ -153,6 +158,17 @@ impl MemberClient {
         let mut client = self.client.clone();
         let login = client.update_user(Some((username.to_owned(), password.to_owned())));
         LoginOutcome::from_result(call_with_timeout(LOGIN_TIMEOUT, login).await)
+    }
+
+    /// Logs in with a password, and returns whether the token is a JWT. The client does not keep the token.
+    pub(crate) async fn issues_jwt(
+        &self,
+        username: &str,
+        password: &str,
+    ) -> Result<bool, EtcdCallError> {
+        let mut client = self.client.auth_client();
+        let login = client.authenticate(username.to_owned(), password.to_owned());
+        Ok(is_jwt(call_with_timeout(LOGIN_TIMEOUT, login).await?.token()))
     }
 
     pub async fn list_roles(&self) -> Result<Vec<String>, EtcdCallError> {
@@ -250,6 +266,12 @@ mod tests {
     fn a_slow_login_is_not_a_rejected_one() {
         let slow = Err(EtcdCallError::Undecided(LOGIN_TIMEOUT));
         assert_eq!(LoginOutcome::from_result(slow), LoginOutcome::TimedOut);
+    }
+
+    #[test]
+    fn a_simple_token_is_not_a_jwt() {
+        assert!(is_jwt("header.claims.signature"));
+        assert!(!is_jwt("sLvGPBuZcnKqxrTd.42"));
     }
 
     #[test]

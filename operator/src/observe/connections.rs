@@ -213,6 +213,21 @@ impl ConnectionPool {
         Ok((client, outcome))
     }
 
+    /// Whether the member at `url`, to which the pool is connected, issues JWTs. `None` if there is no password that may
+    /// be sent to it.
+    pub(super) async fn issues_jwt(&self, url: &str) -> Result<Option<bool>, EtcdCallError> {
+        let (Some(client), Some(login)) = (self.client_for_login(url), &self.external.login) else {
+            return Ok(None);
+        };
+        client.issues_jwt(&login.username, &login.password).await.map(Some)
+    }
+
+    fn client_for_login(&self, url: &str) -> Option<MemberClient> {
+        let connections = self.lock();
+        let open = connections.get(&self.url_key(url))?;
+        open.login_due.is_some().then(|| open.client.clone())
+    }
+
     async fn dial_url(&self, dial: &dyn Dial, url: &str) -> Result<PooledConnection, String> {
         let (over_tls, host, port) = parse_endpoint(url)?;
         let attempts: Vec<(Option<TlsClient>, bool)> = if over_tls {

@@ -25,6 +25,8 @@ use crate::{
 pub struct JoinTargetAccess {
     /// Whether authentication is enabled and the operator's credentials have the `root` role.
     pub is_root: bool,
+    /// Whether a login there returns a JWT instead of a simple token. `None` if the operator has no password.
+    pub issues_jwt: Option<bool>,
     /// The etcd users that an operator created there for EtcdUsers.
     pub managed_users: Vec<String>,
     /// Whether the join Secret has `peer-ca.key`.
@@ -58,12 +60,15 @@ pub(super) async fn check_access(
     let mut access =
         JoinTargetAccess { has_peer_ca_key: external.has_peer_signer, ..Default::default() };
     if target.authenticates
-        && let Some(roles) = list_roles_as_root(endpoints, dial, connections).await?
+        && let Some((url, roles)) = list_roles_as_root(endpoints, dial, connections).await?
     {
         let users = roles.iter().filter_map(|it| it.strip_prefix(MANAGED_ROLE_PREFIX));
         let users = users.filter(|it| *it != SHARED_CLIENT_USER_NAME && is_possible_name(it));
         access.managed_users = users.take(MAX_USERS_PER_CLUSTER).map(str::to_owned).collect();
         access.is_root = true;
+        access.issues_jwt = connections.issues_jwt(&url).await.map_err(|failed| {
+            format!("{url}: the login failed: {}", error_chain_to_string(&failed))
+        })?;
     }
     if let Some(tls) = &external.peer_tls {
         let probe =
@@ -74,18 +79,19 @@ pub(super) async fn check_access(
     Ok(access)
 }
 
-/// Lists etcd's roles. Returns `None` if etcd denies that, as it does to every user without the `root` role.
+/// Returns the endpoint that has listed etcd's roles, and those roles. Returns `None` if etcd denies that, as it does to
+/// every user without the `root` role.
 async fn list_roles_as_root(
     endpoints: &[String],
     dial: &dyn Dial,
     connections: &ConnectionPool,
-) -> Result<Option<Vec<String>>, String> {
+) -> Result<Option<(String, Vec<String>)>, String> {
     let mut why = String::new();
     for url in endpoints {
         why = match connections.connect_and_log_in(dial, url).await {
             Ok((_, LoginOutcome::Rejected)) => format!("{url}: {}", StatusError::LoginRejected),
             Ok((client, login)) => match client.list_roles().await {
-                Ok(roles) => return Ok(Some(roles)),
+                Ok(roles) => return Ok(Some((url.clone(), roles))),
                 Err(_) if login == LoginOutcome::TimedOut => {
                     format!("{url}: {}", StatusError::LoginTimedOut)
                 }

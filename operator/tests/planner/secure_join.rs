@@ -54,6 +54,23 @@ fn authentication_needs_root_there_and_a_client_certificate_here() {
 }
 
 #[test]
+fn old_and_new_members_must_issue_the_same_type_of_token() {
+    let join = |issues_jwt: bool, flag: &str| {
+        plan_join(|desired, host| {
+            set_tls(desired, true);
+            desired.options.flags.insert("auth-token".to_owned(), flag.to_owned());
+            (host.authenticates, host.access.is_root) = (true, true);
+            host.access.issues_jwt = Some(issues_jwt);
+        })
+    };
+    let jwt = "jwt,sign-method=RS256,priv-key=/jwt/key.pem";
+    assert_eq!(join(true, jwt).waiting.expect("a reason").reason(), "Joining");
+    assert_eq!(join(false, "simple").waiting.expect("a reason").reason(), "Joining");
+    assert_refused(join(true, "simple"), "mount the same key");
+    assert_refused(join(false, jwt), "remove auth-token");
+}
+
+#[test]
 fn all_peer_urls_must_have_the_scheme_of_the_new_members() {
     assert_eq!(plan_join(use_peer_tls).waiting.expect("a reason").reason(), "Joining");
     let mixed = plan_join(|desired, host| {

@@ -21,6 +21,13 @@ pub(super) fn client_access_problem(
     } else if host.authenticates && !has_certificates {
         "authentication is enabled there, and the operator logs in to the new members with a \
          certificate: set spec.tls.clientCertificates to true"
+    } else if host.access.issues_jwt == Some(true) && !issues_jwt(desired) {
+        // A member with simple tokens would also register each login there as a token that anyone can guess.
+        "its members issue JWTs, which the new members would reject: copy their --auth-token to \
+         spec.options.flags, and mount the same key in the new members"
+    } else if host.access.issues_jwt == Some(false) && issues_jwt(desired) {
+        "its members issue simple tokens, which the new members would reject: remove auth-token \
+         from spec.options.flags until the external members have left"
     } else if is_plaintext && !desired.allows_plaintext() {
         "its clients connect without TLS, which the new members would reject: set spec.tls.mode to \
          Preferred until all clients use TLS"
@@ -28,6 +35,12 @@ pub(super) fn client_access_problem(
         return None;
     };
     Some(why.to_owned())
+}
+
+/// Whether the new members' `auth-token` flag selects JWTs. The flag's name may have a prefix such as `--`.
+fn issues_jwt(desired: &Desired) -> bool {
+    let mut flags = desired.options.flags.iter();
+    flags.any(|(name, value)| name.trim().ends_with("auth-token") && value.trim().starts_with("jwt"))
 }
 
 /// Returns why a new member could not connect to `member`, worded to follow "member NAME".
