@@ -8,7 +8,7 @@
 //! Invariants: a cluster that already has a member in the target is never stopped. A message names another namespace's
 //! cluster only if the user's own endpoints name that namespace.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{Api, Client, ResourceExt};
 
@@ -66,15 +66,14 @@ pub(crate) async fn observe_permitted_members(
     let identity = &desired.identity;
     let mut check = JoinCheck { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
     // An endpoint that is not allowed is not even dialled.
-    let denied = observed.others.host.take_if(|host| {
-        let Some(endpoint) = host.endpoints.iter().find(|url| !check.is_url_allowed(url)).cloned()
-        else {
-            return false;
-        };
-        let namespace = identity.namespace.clone();
-        host.found = Err(JoinDenied::EndpointNotAllowed { endpoint, namespace }.to_string());
-        true
-    });
+    let mut denied = None;
+    if let Some(host) = &mut observed.others.host {
+        check.endpoints.clone_from(&host.endpoints);
+        if let Err(why) = check.check_endpoints(connections).await {
+            host.found = Err(why.to_string());
+            denied = observed.others.host.take();
+        }
+    }
     let dial = backend.etcd.as_ref();
     let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
     let is_tls_edit_held = desired.tls.as_ref().is_some_and(|it| it.kept.is_some());
@@ -82,7 +81,6 @@ pub(crate) async fn observe_permitted_members(
         join_access::forget_disabled_authentication(&mut observed, dial, connections).await;
     }
     if let Some(host) = &mut observed.others.host {
-        check.endpoints.clone_from(&host.endpoints);
         if let Ok(target) = &host.found
             && let Err(why) = check.check_target(&target.members).await
         {
@@ -121,6 +119,35 @@ struct JoinCheck<'a> {
 }
 
 impl JoinCheck<'_> {
+    /// Checks the endpoints before they are dialled. Credentials are not sent to the Service of an EtcdCluster that has
+    /// not consented, because the answer would tell the user whether they are valid.
+    async fn check_endpoints(&self, connections: &ConnectionPool) -> Result<(), JoinDenied> {
+        if let Some(endpoint) = self.endpoints.iter().find(|url| !self.is_url_allowed(url)) {
+            let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
+            return Err(JoinDenied::EndpointNotAllowed { endpoint, namespace });
+        }
+        let access = connections.external_access();
+        if access.login.is_none() && access.tls.is_none() {
+            return Ok(());
+        }
+        let mut owners = BTreeSet::new();
+        for url in &self.endpoints {
+            owners.extend(owners_of_service_host(&host_of(url).unwrap_or_default()));
+        }
+        owners.retain(|it: &ClusterKey| it.0 != self.identity.namespace);
+        for (namespace, name) in owners {
+            let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), &namespace);
+            match clusters.get_opt(&name).await {
+                Ok(Some(cluster)) => self.check_consent(&cluster)?,
+                Ok(None) => {}
+                // The Service may belong to no EtcdCluster, which only the members' peer URLs show.
+                Err(kube::Error::Api(answer)) if answer.code == 403 => {}
+                Err(_) => return Err(JoinDenied::Unchecked),
+            }
+        }
+        Ok(())
+    }
+
     async fn check_target(&self, members: &[Member]) -> Result<(), JoinDenied> {
         let peer_urls = || members.iter().flat_map(|it| &it.peer_urls);
         if !peer_urls().all(|url| self.is_url_allowed(url)) {
@@ -195,9 +222,41 @@ fn owner_of_member_host(host: &str) -> Option<ClusterKey> {
     is_valid.then(|| (namespace.to_owned(), name.to_owned()))
 }
 
+/// Returns the EtcdClusters whose client Service, headless Service or member could have this DNS name.
+fn owners_of_service_host(host: &str) -> Vec<ClusterKey> {
+    let labels: Vec<&str> = host.split('.').collect();
+    let (service, namespace) = match labels[..] {
+        [service, namespace, "svc", ..]
+        | [_, service, namespace, "svc", ..]
+        | [service, namespace]
+        | [_, service, namespace] => (service, namespace),
+        _ => return Vec::new(),
+    };
+    let names = [Some(service), service.strip_suffix("-client")].into_iter().flatten();
+    let names = names.filter(|name| is_possible_name(name) && is_possible_name(namespace));
+    names.map(|name| (namespace.to_owned(), name.to_owned())).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_service_host_identifies_its_cluster() {
+        let owner = ("legacy".to_owned(), "old".to_owned());
+        for host in [
+            "old-client.legacy",
+            "old-client.legacy.svc",
+            "old.legacy.svc.cluster.local",
+            "old-0.old.legacy",
+            "old-0.old.legacy.svc",
+        ] {
+            assert!(owners_of_service_host(host).contains(&owner), "{host}");
+        }
+        for host in ["192.0.2.1", "old-client", "old.b%2f.svc", ""] {
+            assert!(owners_of_service_host(host).is_empty(), "{host}");
+        }
+    }
 
     #[test]
     fn a_member_host_identifies_its_cluster() {
