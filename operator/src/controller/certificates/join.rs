@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::{CertificateError, CertificateReconciler};
 use crate::{
-    api::EtcdCluster,
+    api::{EtcdCluster, PeerConnections},
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
     tls::{ActiveCertificates, JoinCredentials, JoinedCas},
@@ -24,6 +24,7 @@ pub(super) struct JoinSettings<'a> {
     pub(super) is_bootstrapped: bool,
     is_guest: bool,
     has_external_members: bool,
+    has_peer_tls: bool,
     /// The value of `spec.tls.trustJoinedCAForClients`.
     trusts_clients: Option<bool>,
 }
@@ -31,7 +32,9 @@ pub(super) struct JoinSettings<'a> {
 impl<'a> JoinSettings<'a> {
     pub(super) fn new(cluster: &'a EtcdCluster, has_others: bool) -> Self {
         let is_guest = cluster.status.as_ref().is_some_and(|it| it.guest);
+        let tls = cluster.status.as_ref().and_then(|it| it.tls.as_ref());
         Self {
+            has_peer_tls: tls.is_some_and(|it| it.peers == PeerConnections::Secure),
             secret: cluster.join_secret_name(),
             is_bootstrapped: cluster.is_bootstrapped(),
             is_guest,
@@ -43,6 +46,12 @@ impl<'a> JoinSettings<'a> {
     /// Whether the operator must poll the join Secret, which it does not watch.
     pub(super) fn is_secret_in_use(&self) -> bool {
         self.secret.is_some() && self.has_external_members
+    }
+
+    /// Whether certificates issued from `credentials` would cut the members off from the joined cluster's members.
+    fn lacks_peer_cas(&self, credentials: &JoinCredentials) -> bool {
+        let needs_them = self.is_bootstrapped && self.is_guest && self.has_peer_tls;
+        needs_them && credentials.cas.peers.is_empty()
     }
 
     /// Returns the CAs in `credentials` that members should use.
@@ -92,6 +101,14 @@ impl CertificateReconciler<'_> {
             None if !join.is_bootstrapped && self.accepted.is_empty() => Default::default(),
             None => (copy.clone(), None),
         };
+        if before.is_none() && join.lacks_peer_cas(&next) {
+            return Err(CertificateError::Refused(format!(
+                "Secret {} is missing or damaged, and new peer certificates would not work with \
+                 the external members: restore that Secret, or create the join Secret again, with \
+                 peer-ca.crt, and name it in spec.bootstrap.join.secretRef",
+                self.desired.identity.tls_secret_name()
+            )));
+        }
         if join.is_bootstrapped && !join.has_external_members {
             let trusted = before.map(|it| it.peers_accepted.as_slice()).unwrap_or_default();
             return Ok((next.without_secrets(trusted), None));
@@ -111,5 +128,28 @@ impl CertificateReconciler<'_> {
                  spec.bootstrap.join.secretRef"
             )),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_guest_with_peer_tls_needs_the_joined_peer_cas() {
+        let guest = JoinSettings {
+            secret: None,
+            is_bootstrapped: true,
+            is_guest: true,
+            has_external_members: true,
+            has_peer_tls: true,
+            trusts_clients: None,
+        };
+        let mut credentials = JoinCredentials::default();
+        assert!(guest.lacks_peer_cas(&credentials));
+        assert!(!JoinSettings { is_guest: false, ..guest }.lacks_peer_cas(&credentials));
+        assert!(!JoinSettings { has_peer_tls: false, ..guest }.lacks_peer_cas(&credentials));
+        credentials.cas.peers.push("a CA".to_owned());
+        assert!(!guest.lacks_peer_cas(&credentials));
     }
 }
