@@ -16,7 +16,9 @@ use etcd_client::{
 };
 
 pub use access::{AccessChange, KeyRange, Permissions};
-pub(crate) use access::{LOGIN_TIMEOUT, LoginOutcome, MANAGED_ROLE_PREFIX, SHARED_CLIENT_USER_NAME};
+pub(crate) use access::{
+    LOGIN_TIMEOUT, LoginOutcome, MANAGED_ROLE_PREFIX, SHARED_CLIENT_USER_NAME,
+};
 pub use failure::{EtcdCallError, LOGIN_REQUIRED_MESSAGE};
 
 use crate::api::version::EtcdVersion;

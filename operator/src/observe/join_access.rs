@@ -8,7 +8,8 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::{
-    ConnectionPool, JoinTargetCluster, Observed, connections::parse_endpoint,
+    ConnectionPool, JoinTargetCluster, Observed,
+    connections::parse_endpoint,
     status_request::{STATUS_TIMEOUT, StatusError},
 };
 use crate::{

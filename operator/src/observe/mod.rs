@@ -474,7 +474,9 @@ impl Observed {
     /// user has given up on them, and they are still listed only because removing them needs a quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
-        let any_answers = self.others.reports().next().is_some();
+        let mut urls = self.recorded_external_members(identity).flat_map(|it| &it.endpoints);
+        let any_answers = self.others.reports().next().is_some()
+            || urls.any(|url| self.others.locked.contains(url));
         self.recorded_external_members(identity)
             .any(|it| !it.learner && (any_answers || !self.others.is_removal_approved(it)))
     }

@@ -223,22 +223,26 @@ fn the_first_promotion_does_not_wait_for_the_backup_that_needs_it() {
 
 #[test]
 fn no_quorum_recovery_beside_an_external_voter_that_demands_a_login() {
-    let (mut desired, mut observed) = read(
+    let (desired, mut observed) = read(
         "want 3 on 3.6.16 bootstrapped
          guest
          other etcd0 voter down
          demo-0 voter alone
          dismiss etcd0
-         unavailable 600s",
+         unavailable 600s
+         word c/1",
     );
     observed.status.members = report::member_statuses(&desired, &observed, NOW);
     observed.membership = Membership::Unknown { why: "no leader".to_owned() };
-    let offered = plan(&desired, &observed, NOW).approvals;
-    desired.recovery_token = Some(offered.first().expect("an approval").value.clone());
+    for member in &mut observed.status.members {
+        member.last_seen = None;
+    }
     let waiting = |observed: &Observed| plan(&desired, observed, NOW).waiting.expect("a reason");
     assert!(matches!(waiting(&observed), Waiting::Recovering { .. }));
+    assert!(!observed.has_external_voters(&desired.identity));
 
     observed.others.locked.insert("http://etcd0.old:2379".to_owned());
     let message = waiting(&observed).to_string();
     assert!(message.contains("etcd0 still runs"), "{message}");
+    assert!(observed.has_external_voters(&desired.identity), "a restore must wait too");
 }

@@ -40,7 +40,8 @@ pub(super) fn client_access_problem(
 /// Whether the new members' `auth-token` flag selects JWTs. The flag's name may have a prefix such as `--`.
 fn issues_jwt(desired: &Desired) -> bool {
     let mut flags = desired.options.flags.iter();
-    flags.any(|(name, value)| name.trim().ends_with("auth-token") && value.trim().starts_with("jwt"))
+    flags
+        .any(|(name, value)| name.trim().ends_with("auth-token") && value.trim().starts_with("jwt"))
 }
 
 /// Returns why a new member could not connect to `member`, worded to follow "member NAME".

@@ -73,7 +73,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
-    if let Some(waiting) = removal_backup::wait_for_backup(cluster).filter(|_| may_serve(member.id)) {
+    if let Some(waiting) = removal_backup::wait_for_backup(cluster).filter(|_| may_serve(member.id))
+    {
         return RuleOutcome::Wait(waiting);
     }
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
