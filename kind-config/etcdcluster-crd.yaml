@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "32"
+    etcd.etcd.io/crd-revision: "33"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1582,12 +1582,13 @@ spec:
                   size:
                     description: |-
                       Size of each volume. It can be increased if the StorageClass allows volume expansion. After an increase, members
-                      restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set. A string.
+                      restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set.
+                      After a decrease, the operator replaces the members one at a time, if the database fits. A string.
                     x-kubernetes-preserve-unknown-fields: true
                   storageClassName:
-                    description: >-
-                      StorageClass of the volumes. Defaults to the default StorageClass. It cannot be
-                      changed later. A string.
+                    description: |-
+                      StorageClass of the volumes. Defaults to the default StorageClass. After a change, the operator replaces the
+                      members one at a time. A string.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
