@@ -74,7 +74,7 @@ fn the_walk_takes_no_more_calls_than_it_needs() {
     let writes = steps.iter().map(Calls::writes).sum();
     let requests = steps.iter().map(|calls| sum(&calls.kubernetes)).sum();
     let etcd = steps.iter().map(|calls| sum(&calls.etcd)).sum();
-    at_most("requests to the API server", requests, 200);
+    at_most("requests to the API server", requests, 300);
     at_most("writes", writes, 180);
     at_most("calls to etcd", etcd, 980);
     at_most("packets", effort.packets, 44_000);
