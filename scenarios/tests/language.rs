@@ -211,6 +211,7 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<version>", "3.5.21"),
             ("<size>", "2"),
             ("<rate>", "5"),
+            ("<count>", "1"),
             ("<keys>", "7"),
             ("<duration>", "5s"),
             ("<title>", "\"a title\""),

@@ -101,7 +101,7 @@ async fn used(stage: &Stage) -> BTreeSet<Access> {
         stage.scale(size).await;
         stage.until_ready(u64::from(size)).await;
     }
-    stage.edit(json!({"storage": {"size": "1Gi"}})).await;
+    stage.edit(json!({"storage": {"size": "512Mi"}})).await;
     sleep(Duration::from_secs(120)).await;
     stage.damage().await;
     sleep(Duration::from_secs(5)).await;

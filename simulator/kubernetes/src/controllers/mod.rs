@@ -31,3 +31,6 @@ mod workload;
 
 pub use super::{object, selector};
 pub use crate::compat::controllers::*;
+
+/// The reason of the warning Event with which a controller or a kubelet reports a feature that the simulator lacks.
+pub(crate) const NOT_MODELLED_REASON: &str = "NotModelled";

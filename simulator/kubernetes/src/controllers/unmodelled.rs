@@ -42,7 +42,7 @@ impl Controller for UnmodelledKindWarner {
             && let Some(feature) = unmodelled_job_feature(&job)
         {
             let message = format!("not modelled: a Job with {feature}; it gets no pods");
-            cluster.record_warning(&job, "NotModelled", &message);
+            cluster.record_warning(&job, super::NOT_MODELLED_REASON, &message);
         }
         Ok(Requeue::No)
     }

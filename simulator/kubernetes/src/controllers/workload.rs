@@ -104,6 +104,7 @@ pub(super) fn create_pods(
             format!("a {} with more than {MAX_ACTIVE_PODS} active pods", owner.text("/kind"));
         let error = ApiError::not_modelled(what);
         // Recorded first, because the Events about the pods use up the rate limit.
+        cluster.record_warning(owner, super::NOT_MODELLED_REASON, &error.to_string());
         cluster.record_warning(owner, "FailedCreate", &format!("Error creating: {error}"));
         outcome = Err(error);
     }

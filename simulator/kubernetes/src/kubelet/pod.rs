@@ -2,7 +2,7 @@
 //!
 //! Invariants: containers run only in a sandbox with all volumes mounted. A terminating pod never starts a container.
 
-use std::{collections::BTreeMap, net::IpAddr, ops::Range, sync::Arc};
+use std::{collections::BTreeMap, fmt::Display, net::IpAddr, ops::Range, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     api::resource::PODS,
+    controllers::NOT_MODELLED_REASON,
     controllers::{object::Meta, pods, timings::DelayRange},
     runtime::{ContainerId, Sandbox, Volume},
 };
@@ -172,10 +173,17 @@ impl PodWorker {
             }
             Err(why) => {
                 context.cluster.record_warning(&self.pod, "FailedMount", &why.to_string());
+                if why.is_not_modelled() {
+                    self.report_not_modelled(&why, context);
+                }
                 self.stage = PodStage::Mounting { failures: failures + 1 };
                 self.stage_at = Some(context.now() + mount_retry_delay(failures));
             }
         }
+    }
+
+    pub(super) fn report_not_modelled(&self, what: &dyn Display, context: &mut PodContext) {
+        context.cluster.record_warning(&self.pod, NOT_MODELLED_REASON, &what.to_string());
     }
 
     fn create_sandbox(&mut self, context: &mut PodContext) {

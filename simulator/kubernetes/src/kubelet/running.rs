@@ -174,10 +174,13 @@ impl PodWorker {
         }
     }
 
-    fn build_container(&self, spec: &Value, context: &PodContext) -> Result<Container, String> {
+    fn build_container(&self, spec: &Value, context: &mut PodContext) -> Result<Container, String> {
         let api = context.cluster.api();
-        let env = environment::resolve_env(api, &self.pod, spec, &self.addresses(context))
-            .map_err(|why| why.to_string())?;
+        let env = environment::resolve_env(api, &self.pod, spec, &self.addresses(context));
+        if let Err(why @ environment::ContainerConfigError::NotModelled(_)) = &env {
+            self.report_not_modelled(why, context);
+        }
+        let env = env.map_err(|why| why.to_string())?;
         Ok(Container {
             name: spec.text("/name").to_owned(),
             image: spec.text("/image").to_owned(),

@@ -25,7 +25,22 @@ use crate::{
 #[error("MountVolume.SetUp failed for volume \"{volume}\" : {why}")]
 pub struct MountError {
     volume: String,
-    why: String,
+    why: MountCause,
+}
+
+impl MountError {
+    pub(super) fn is_not_modelled(&self) -> bool {
+        matches!(self.why, MountCause::NotModelled(_))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum MountCause {
+    /// The volume's source is missing or not ready.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("not modelled: {0}")]
+    NotModelled(String),
 }
 
 type FileContents = BTreeMap<String, Vec<u8>>;
@@ -117,17 +132,19 @@ fn resolve_volume(
     pod: &Value,
     volume: &Value,
     addresses: &PodAddresses,
-) -> Result<Volume, String> {
+) -> Result<Volume, MountCause> {
     let source = |kind: &str| Some(&volume[kind]).filter(|source| source.is_object());
     if let Some(source) = source("configMap") {
         let name = source.text("/name");
         let found = api.get(&CONFIG_MAPS, pod.namespace(), name);
-        return config_map_or_secret_volume(found.as_deref(), source, ("configmap", name));
+        return config_map_or_secret_volume(found.as_deref(), source, ("configmap", name))
+            .map_err(MountCause::Unavailable);
     }
     if let Some(source) = source("secret") {
         let name = source.text("/secretName");
         let found = api.get(&SECRETS, pod.namespace(), name);
-        return config_map_or_secret_volume(found.as_deref(), source, ("secret", name));
+        return config_map_or_secret_volume(found.as_deref(), source, ("secret", name))
+            .map_err(MountCause::Unavailable);
     }
     if let Some(source) = source("projected") {
         return projected_volume(api, pod, source, addresses);
@@ -139,12 +156,13 @@ fn resolve_volume(
         return Ok(Volume::Scratch);
     }
     if let Some(source) = source("persistentVolumeClaim") {
-        return persistent_volume(api, pod, source.text("/claimName"));
+        return persistent_volume(api, pod, source.text("/claimName"))
+            .map_err(MountCause::Unavailable);
     }
     let kinds = volume.as_object().into_iter().flatten();
     let kinds: Vec<&str> =
         kinds.map(|(kind, _)| kind.as_str()).filter(|kind| *kind != "name").collect();
-    Err(format!("not modelled: a volume of kind {}", kinds.join(", ")))
+    Err(MountCause::NotModelled(format!("a volume of kind {}", kinds.join(", "))))
 }
 
 fn config_map_or_secret_volume(
@@ -183,7 +201,7 @@ fn projected_volume(
     pod: &Value,
     source: &Value,
     addresses: &PodAddresses,
-) -> Result<Volume, String> {
+) -> Result<Volume, MountCause> {
     let mut all = FileContents::new();
     for part in source.items("/sources") {
         if part["serviceAccountToken"].is_object() {
@@ -198,7 +216,11 @@ fn projected_volume(
         }
         match resolve_volume(api, pod, &as_volume, addresses)? {
             Volume::Files(files) => all.extend(files),
-            _ => return Err("not modelled: this source of a projected volume".to_owned()),
+            _ => {
+                return Err(MountCause::NotModelled(
+                    "this source of a projected volume".to_owned(),
+                ));
+            }
         }
     }
     Ok(Volume::Files(all))
@@ -208,11 +230,12 @@ fn downward_api_files(
     pod: &Value,
     source: &Value,
     addresses: &PodAddresses,
-) -> Result<FileContents, String> {
+) -> Result<FileContents, MountCause> {
     let mut files = FileContents::new();
     for item in source.items("/items") {
         let path = item.text("/fieldRef/fieldPath");
-        let value = resolve_field_ref(pod, path, addresses).map_err(|error| error.to_string())?;
+        let value = resolve_field_ref(pod, path, addresses)
+            .map_err(|_| MountCause::NotModelled(format!("fieldPath {path}")))?;
         files.insert(item.text("/path").to_owned(), value.into_bytes());
     }
     Ok(files)

@@ -15,8 +15,9 @@ use simulator_net::determinism::run_with_fixed_entropy;
 use crate::{
     api::{
         ApiServer,
-        resource::{EVENTS, LEASES, PODS},
+        resource::{EVENTS, LEASES},
     },
+    controllers::NOT_MODELLED_REASON,
     object::Meta,
 };
 
@@ -25,9 +26,6 @@ const GENERATED_SUFFIX: &str = "*****";
 
 /// Like [`GENERATED_SUFFIX`], in the name of an object that no longer exists.
 const DELETED_SUFFIX: &str = "#####";
-
-/// The phrase with which every part of the simulator reports a feature that it lacks.
-const NOT_MODELLED: &str = "not modelled";
 
 /// Fields that the API server, the scheduler or a kubelet assigns, in any object that has or copies them.
 const ASSIGNED_FIELDS: [&str; 8] = [
@@ -76,17 +74,11 @@ pub(super) fn step_name(number: usize) -> String {
     if number == 0 { "the setup".to_owned() } else { format!("step {number}") }
 }
 
-/// Returns what the controllers and kubelets could not simulate. They report it only in Events and container states.
+/// Returns what the controllers and kubelets could not simulate.
 pub(super) fn unmodelled_features(api: &ApiServer) -> BTreeSet<String> {
-    let (events, pods) = (api.list(&EVENTS, None), api.list(&PODS, None));
-    let containers = pods.iter().flat_map(|pod| {
-        pod.items("/status/initContainerStatuses")
-            .iter()
-            .chain(pod.items("/status/containerStatuses"))
-    });
-    let waiting = containers.map(|it| it.text("/state/waiting/message"));
-    let messages = events.iter().map(|it| it.text("/message")).chain(waiting);
-    messages.filter(|it| it.contains(NOT_MODELLED)).map(str::to_owned).collect()
+    let events = api.list(&EVENTS, None);
+    let unmodelled = events.iter().filter(|it| it["reason"] == NOT_MODELLED_REASON);
+    unmodelled.map(|it| it.text("/message").to_owned()).collect()
 }
 
 pub(super) fn is_compared(resource_id: &str) -> bool {
