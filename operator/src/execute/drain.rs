@@ -30,7 +30,7 @@ impl Executor<'_> {
     pub(super) async fn drain_member(&self, action: &Action, observed: &Observed) -> StepResult {
         let Some(target) = action.member_to_drain(observed) else { return Ok(Ok(())) };
         let Some(pod) = observed.pods.get(&target) else { return Ok(Ok(())) };
-        let draining = |retry_in| Ok(Err(DeferReason::Draining { retry_in }));
+        let draining = |retry_in| Err(DeferReason::Draining { retry_in });
         let progress = self.memory.drain_progress(self.cluster, &pod.uid);
         let is_overdue = progress.began.elapsed() >= ENDPOINT_UPDATE_TIMEOUT;
         if is_overdue && progress.unlisted_since.is_none() {
@@ -38,7 +38,7 @@ impl Executor<'_> {
         }
         match self.update_serving_labels(target, observed).await {
             Ok(Ok(())) => {}
-            Ok(Err(_)) => return draining(ENDPOINT_POLL_INTERVAL),
+            Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
             Err(failed) if failed.non_transient_error().is_some() => {
                 debug!(%failed, "failed to drain the member; continuing without a drain");
@@ -48,14 +48,14 @@ impl Executor<'_> {
         }
         let Some(since) = progress.unlisted_since else {
             if self.is_listed_as_ready(pod).await {
-                return draining(ENDPOINT_POLL_INTERVAL);
+                return Ok(draining(ENDPOINT_POLL_INTERVAL));
             }
             self.memory.set_unlisted_since(self.cluster, Some(Instant::now()));
-            return draining(PROXY_SYNC_DELAY);
+            return Ok(draining(PROXY_SYNC_DELAY));
         };
         match PROXY_SYNC_DELAY.saturating_sub(since.elapsed()) {
             Duration::ZERO => Ok(Ok(())),
-            left => draining(left),
+            left => Ok(draining(left)),
         }
     }
 

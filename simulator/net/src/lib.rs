@@ -10,7 +10,8 @@
 pub mod clock;
 #[cfg(feature = "determinism")]
 mod compat;
-#[cfg(all(test, feature = "determinism"))]
+#[cfg(test)]
+#[cfg(feature = "determinism")]
 mod contract;
 #[cfg(feature = "determinism")]
 pub mod determinism;

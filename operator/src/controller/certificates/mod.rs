@@ -288,7 +288,8 @@ impl CertificateReconciler<'_> {
         };
         let (joined, join_problem) = self.next_join_credentials(&copy, before.as_ref()).await?;
         // Until the join begins, no member uses the certificates, so a corrected Secret needs no rotation.
-        let before = before.filter(|_| self.join.is_bootstrapped || joined.cas == copy.cas);
+        let is_bootstrapped = self.join.is_bootstrapped;
+        let before = before.filter(|_| is_bootstrapped || joined.cas == copy.cas);
         let signers = self.ensure_cluster_cas().await?;
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
@@ -328,9 +329,7 @@ impl CertificateReconciler<'_> {
         let settled = settled && published.without.is_empty();
         certificates.users_without = published.without;
         let stability = match settled {
-            true if self.join.is_secret_in_use() => {
-                Stability::from_settled(self.join.is_bootstrapped)
-            }
+            true if self.join.is_secret_in_use() => Stability::from_settled(is_bootstrapped),
             true if is_stable_without_polling(&next, &target, policy) => Stability::Lasting,
             _ => Stability::from_settled(settled),
         };

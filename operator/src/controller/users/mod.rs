@@ -187,9 +187,8 @@ impl ReconcileRound<'_> {
             Ok(found) => found,
             Err(failed) => return Ok(Err(error_chain_to_string(&failed))),
         };
-        for user in users.iter().filter(|user| !user.spec.refused.is_empty()) {
-            // A user whose spec is invalid keeps its current permissions.
-            let name = user.name_any();
+        // A user whose spec is invalid keeps its current permissions.
+        for name in users.iter().filter(|it| !it.spec.refused.is_empty()).map(|it| it.name_any()) {
             match found.roles.get(&name) {
                 Some(has) => drop(target.insert(name, has.clone())),
                 None => drop(target.remove(&name)),

@@ -242,7 +242,7 @@ fn a_random_value_is_not_blamed_on_a_restart_and_can_be_ignored() {
         set_data(&client, "child", json!({"password": password})).await.unwrap();
         pending().await
     };
-    let check = || RestartCheck::new(create_parent, &controller);
+    let check = || RestartCheck::new(create_parent, controller);
     for unrelated in
         [check(), check().ignore("Secret", "/data"), check().ignore("ConfigMap", "/da")]
     {
@@ -271,11 +271,12 @@ fn a_kind_or_feature_that_the_cluster_lacks_fails() {
         Api::<Ingress>::default_namespaced(client).get_opt("a").await.map(drop)
     });
     let blocked_pod = check(reconcile_correctly).then(async |cluster: &Cluster| {
-        let spec = "{hostNetwork: true, containers: [{name: a, image: a}]}";
+        let spec =
+            "{volumes: [{name: a, nfs: {server: a, path: /a}}], containers: [{name: a, image: a}]}";
         let pod = format!("{{apiVersion: v1, kind: Pod, metadata: {{name: a}}, spec: {spec}}}");
         cluster.apply(&pod).unwrap();
     });
-    for (check, cause) in [(unserved_kind, "get ingresses"), (blocked_pod, "hostNetwork")] {
+    for (check, cause) in [(unserved_kind, "get ingresses"), (blocked_pod, "of kind nfs")] {
         let error = check.run().unwrap_err();
         assert!(matches!(error.failure, RestartFailure::NotServed { .. }), "{error}");
         assert!(error.to_string().contains(cause), "{error}");

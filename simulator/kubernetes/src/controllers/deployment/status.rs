@@ -13,8 +13,9 @@ use crate::controllers::{
 
 const PROGRESSING: &str = "Progressing";
 
-/// The reasons of the `Progressing` condition. The variants are named as in the API.
+/// The reasons of the `Progressing` condition.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::enum_variant_names, reason = "the names come from Kubernetes")]
 pub(super) enum Progress {
     NewReplicaSetCreated,
     FoundNewReplicaSet,
