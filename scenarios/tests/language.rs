@@ -216,6 +216,7 @@ fn every_sentence_of_the_table_can_be_written() {
             ("<duration>", "5s"),
             ("<title>", "\"a title\""),
             ("members|member", "members"),
+            ("requests|request", "requests"),
             ("<fault>", "kill the leader"),
             ("<member>", "member 2"),
             ("<nth>", "3rd"),
