@@ -29,8 +29,8 @@ pub enum BackupError {
     Several(Vec<StoredBackup>),
     #[error(
         "an earlier cluster of the same name already has a backup with this name: {0}. To back up \
-         the current data, choose another name. To restore the earlier backup, name that backup \
-         and its cluster in spec.bootstrap.restore of a new cluster"
+         the current data, choose another name for the EtcdBackup. To restore the earlier backup, \
+         name that backup and its cluster in spec.bootstrap.restore of a new cluster"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup is older than the cluster, so it must refer to an existing backup, but none was found.

@@ -98,7 +98,7 @@ pub enum FetchError {
     Authentication(String),
     #[error("backup {0} is corrupt")]
     Damaged(String, #[source] SnapshotError),
-    #[error("failed to prepare backup {0}")]
+    #[error("failed to prepare backup {0} for the restore")]
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
@@ -108,9 +108,9 @@ pub enum FetchError {
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
     #[error(
-        "data directory {0} has etcd authentication enabled, so it cannot be restored as a whole. \
-         Set spec.bootstrap.restore.file to its `member/snap/db` file instead. That file may lack \
-         the last writes, which are only in the WAL"
+        "data directory {0} has etcd authentication enabled, so it cannot be restored with \
+         dataDir. Set spec.bootstrap.restore.file to the directory's `member/snap/db` file \
+         instead. That file may lack the last writes, which are only in the WAL"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
@@ -231,7 +231,7 @@ pub enum RawSnapshotError {
     )]
     InUse(String),
     #[error("data directory {folder} was not found on the volume{}: specify the directory that \
-         contains `member`", describe_nearby_files(.nearby))]
+         contains `member` as a subdirectory", describe_nearby_files(.nearby))]
     NoDataDir {
         folder: String,
         /// Files near the missing data directory, listed to help the user correct the path.

@@ -50,7 +50,7 @@ pub fn start_http_server(
                         drop(tokio::spawn(serve_http_connection(stream, Arc::clone(&handler))))
                     }
                     Err(error) => {
-                        warn!(%error, "cannot accept a connection");
+                        warn!(%error, "failed to accept an HTTP connection");
                         sleep(Duration::from_secs(1)).await;
                     }
                 }

@@ -46,7 +46,7 @@ impl BackupJob {
             && let Err(error) =
                 self.delete_abandoned_uploads(Path::new(STORE_MOUNT), SystemTime::now())
         {
-            warn!(%error, "failed to clean up partial uploads of earlier agents");
+            warn!(%error, "failed to clean up partial uploads left by earlier backup pods");
         }
     }
 
@@ -60,7 +60,7 @@ impl BackupJob {
             for folder in logs.chain([folder]) {
                 let files = read_dir_or_empty(&folder)?;
                 for file in files.iter().filter(|it| is_abandoned_upload(it, now)) {
-                    info!(path = %file.path().display(), "deleting a partial upload of an earlier agent");
+                    info!(path = %file.path().display(), "deleting a partial upload left by an earlier backup pod");
                     fs::remove_file(file.path())?;
                 }
             }

@@ -13,7 +13,7 @@ use super::{PodTemplate, field_selector::select_fields};
 type Rule = (&'static str, fn(&Value) -> bool, &'static str);
 
 const REMOVE: &str = "remove it";
-const USE_CONFINED_PROFILE: &str = "write RuntimeDefault or Localhost";
+const USE_CONFINED_PROFILE: &str = "use RuntimeDefault or Localhost";
 
 const POD_RULES: [Rule; 4] = [
     ("hostNetwork", is_false, REMOVE),
@@ -127,7 +127,7 @@ impl PodTemplate {
             reject(
                 "spec.podTemplate.priorityClassName",
                 &format!("is {class:?}"),
-                "choose a class that is not reserved for the system",
+                "choose a PriorityClass that is not reserved for the system",
             );
         }
         check_rules(&self.spec, path, &POD_RULES, reject);
@@ -145,7 +145,7 @@ impl PodTemplate {
                 || profile.starts_with("localhost/");
             if !is_confined && PROFILE_ANNOTATION_PREFIXES.iter().any(|it| key.starts_with(it)) {
                 let setting = format!("sets {key} to {profile:?}");
-                let advice = "write runtime/default or localhost/PROFILE";
+                let advice = "use runtime/default or localhost/PROFILE";
                 reject("spec.podTemplate.metadata.annotations", &setting, advice);
             }
         }

@@ -81,8 +81,9 @@ impl PodTemplate {
                 fields.find(|it| *it != "name" && !ALLOWED_CONTAINER_FIELDS.contains(&it.as_str()));
             errors.extend(other.map(|field| {
                 format!(
-                    "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container \
-                     (allowed: {}); use spec.image, spec.resources or spec.options",
+                    "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container, \
+                     which accepts only {}. For other settings, use spec.image, spec.resources or \
+                     spec.options",
                     ALLOWED_CONTAINER_FIELDS.join(", ")
                 )
             }));

@@ -42,9 +42,9 @@ pub(super) fn object_name_errors<'a>(
     let invalid = references.into_iter().filter(|(_, it)| !it.is_empty() && !is_object_name(it));
     let errors = invalid.map(|(path, name)| {
         let message = format!(
-            "{path} is {name:?}, which is not a valid object name: write at most \
-             {MAX_OBJECT_NAME_LENGTH} lower-case letters, digits, `-` and `.`, with a letter or \
-             digit at each end and next to each `.`"
+            "{path} is {name:?}, which is not a valid object name: use at most \
+             {MAX_OBJECT_NAME_LENGTH} lower-case letters, digits, `-` and `.`. Each dot-separated \
+             part must start and end with a letter or digit"
         );
         SpecError::new(&path, &message)
     });

@@ -27,7 +27,7 @@ impl EtcdClusterSpec {
         let pruned = self.storage.metadata.annotations.keys();
         let pruned = pruned.map(String::as_str).find(|key| *key == ARGO_SYNC_OPTIONS_ANNOTATION);
         let reserved = self.storage.metadata.first_reserved_key().or(pruned).map(|key| {
-            format!("spec.storage.metadata has {key}, which is reserved: choose another key")
+            format!("spec.storage.metadata has the key {key}, which is reserved: choose another key")
         });
         let tls = self.tls.iter().filter_map(TlsOptions::validation_error);
         let maintenance = self.maintenance.iter().flat_map(Maintenance::validation_errors);
@@ -109,7 +109,7 @@ impl TlsOptions {
     fn validation_error(&self) -> Option<String> {
         let both = self.secret_ref.is_some() && self.issuer_ref.is_some();
         both.then(|| {
-            "spec.tls: secretRef and issuerRef are mutually exclusive: set one of them".to_owned()
+            "spec.tls.secretRef and spec.tls.issuerRef are mutually exclusive: set one of them".to_owned()
         })
     }
 }
@@ -189,14 +189,15 @@ impl Restore {
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
             errors.push(format!(
-                "{path} must have either backupRef, or store and cluster, or store and file, or store and dataDir"
+                "{path} must have either backupRef alone, or store together with exactly one of \
+                 cluster, file and dataDir"
             ));
         }
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
         if self.data_dir.is_some() && !is_on_a_volume {
             errors.push(format!(
-                "{path}.dataDir needs a store.volume. If the data directory is in a bucket, set \
-                 {path}.file to its `member/snap/db` file"
+                "{path}.dataDir needs a store.volume (a PVC). If the data directory is in a \
+                 bucket, set {path}.file to its `member/snap/db` file"
             ));
         }
         if self.file.as_ref().is_some_and(|it| it.trim().is_empty()) {
@@ -237,8 +238,7 @@ impl Store {
             )
         } else if account.is_some_and(|it| it.trim().is_empty()) {
             Some(
-                "has a serviceAccountName but no account: set account to the name of the \
-                 storage account",
+                "has a serviceAccountName but no account: set `account` to the name of the storage account",
             )
         } else {
             None
@@ -265,7 +265,7 @@ impl Store {
         let is_url = |text: &str| text.starts_with("http://") || text.starts_with("https://");
         let other = s3.or(azure).filter(|it| !is_url(it));
         errors.extend(other.map(|url| {
-            format!("the endpoint of {path} is {url:?}: write its URL, for example https://{url}")
+            format!("the endpoint of {path} is {url:?}: use a full URL, for example https://{url}")
         }));
         errors
     }

@@ -29,7 +29,7 @@ impl FromStr for Schedule {
     /// Parses a five-field cron expression. Rejects six fields, whose meaning would be ambiguous.
     fn from_str(text: &str) -> Result<Self, CronError> {
         if text.chars().count() > MAX_SCHEDULE_CHARS {
-            let why = format!("a schedule has at most {MAX_SCHEDULE_CHARS} characters");
+            let why = format!("shorten the schedule to at most {MAX_SCHEDULE_CHARS} characters");
             return Err(CronError::InvalidPattern(why));
         }
         let parser =

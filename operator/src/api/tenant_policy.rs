@@ -50,7 +50,7 @@ impl TenantPolicy {
         }
         let addresses = spec.client_service.as_ref().and_then(|it| it.spec.get("externalIPs"));
         if addresses.and_then(Value::as_array).is_some_and(|it| !it.is_empty()) {
-            let advice = "remove it, and use the type LoadBalancer or NodePort";
+            let advice = "remove it, and use the Service type LoadBalancer or NodePort";
             reject("spec.clientService.spec.externalIPs", "is set", advice);
         }
         let issuer = spec.tls.as_ref().and_then(|it| it.issuer_ref.as_ref());

@@ -61,14 +61,14 @@ pub const DEFAULT_VERSION: &str = "3.6.17";
 pub enum VersionChangeError {
     /// The downgrade would skip a minor release.
     #[error(
-        "cannot go from {from} to {to}, because etcd is downgraded one minor version at a time: \
-         set spec.version to a release of {}.{} first", from.major, from.minor - 1
+        "cannot downgrade from {from} to {to}, because etcd must be downgraded one minor version \
+         at a time: set spec.version to a release of {}.{} first", from.major, from.minor - 1
     )]
     Downgrade { from: EtcdVersion, to: EtcdVersion },
     /// The upgrade would skip a minor release.
     #[error(
-        "cannot go from {from} to {to}, because etcd is upgraded one minor version at a time: set \
-         spec.version to a release of {}.{} first", from.major, from.minor + 1
+        "cannot upgrade from {from} to {to}, because etcd must be upgraded one minor version at a \
+         time: set spec.version to a release of {}.{} first", from.major, from.minor + 1
     )]
     Skips { from: EtcdVersion, to: EtcdVersion },
     /// A member's patch release is too old to upgrade directly to the next minor release.
@@ -170,7 +170,7 @@ pub struct ParseVersionError {
 
 /// Error for a backup from a newer etcd minor release than the one that would restore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("was made by etcd {made}, which {reader} cannot read")]
+#[error("was made by etcd {made}, and etcd {reader} cannot read it")]
 pub struct BackupVersionTooNewError {
     /// The etcd version that created the backup.
     pub made: EtcdVersion,

@@ -80,7 +80,7 @@ fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
     backups.options.drill.as_ref()?;
     let backup = drill.backup.as_ref().filter(|_| drill.passed == Some(false))?;
     let why = drill.message.as_deref().unwrap_or_default();
-    let message = format!("the restore drill of backup {backup} failed: {why}");
+    let message = format!("the drill (restore test) of backup {backup} failed: {why}");
     Some((false, "DrillFailed", message))
 }
 
@@ -98,7 +98,7 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
         return Some((false, "NeverYet", message));
     };
     if now < until {
-        return Some((true, "Fresh", format!("{name} has every write up to {last}{because}")));
+        return Some((true, "Fresh", format!("backup {name} has every write up to {last}{because}")));
     }
     let message = format!("the latest backup, {name}, is too old: it was taken at {last}{because}");
     Some((false, "TooOld", message))

@@ -163,10 +163,10 @@ async fn publish_event(
         match context.events.recorder_for_next_event().publish(&event, &about).await {
             Ok(()) => return,
             Err(kube::Error::Api(answer)) if answer.reason == "AlreadyExists" => {}
-            Err(error) => return debug!(%error, "event not recorded"),
+            Err(error) => return debug!(%error, "failed to record an Event"),
         }
     }
-    debug!("event not recorded: every generated Event name was already in use");
+    debug!("failed to record an Event: every generated name was already in use");
 }
 
 #[cfg(test)]

@@ -245,7 +245,7 @@ impl LeaderElector {
     /// deadline is shortened before the request is sent. Waiting for the response would be unsafe, because the API
     /// server may apply the request even if the response is lost.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
-        let mut why = "the process was suspended".to_owned();
+        let mut why = "the operator process was suspended".to_owned();
         let within = held.timings.renew_within;
         while Instant::now() < *held.until.borrow() {
             let (sent, timings) = (Instant::now(), self.current_timings());

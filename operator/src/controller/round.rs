@@ -183,7 +183,8 @@ impl ReconcileRound<'_> {
             match executor.execute_seed_step(step, observed).await {
                 // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
-                    warn!(%failed, "failed to clean up a seed pod")
+                    warn!(%failed, "failed to clean up a seed pod (a pod that creates a member's \
+                         first data directory)")
                 }
                 done => done?,
             }

@@ -101,8 +101,8 @@ impl fmt::Display for ExitCause {
                  backup"
             }
             Self::NoAccess => {
-                "it cannot access its volume: permission denied; make the volume writable for \
-                 the pod's group (fsGroup)"
+                "it cannot access its volume (permission denied): make the volume writable for the \
+                 pod's group (fsGroup)"
             }
         })
     }

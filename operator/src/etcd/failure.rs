@@ -44,7 +44,7 @@ pub enum EtcdCallError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
-    #[error("timed out after {0:?}, outcome unknown")]
+    #[error("timed out after {0:?}; etcd may or may not have applied the request")]
     Undecided(Duration),
     #[error("member cannot be reached")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),

@@ -408,8 +408,8 @@ fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCal
         return Ok(());
     }
     let message = format!(
-        "a member list beyond the operator's limits of {MAX_LISTED_MEMBERS} members, each with \
-         {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_TEXT_BYTES} bytes"
+        "the member list exceeds the operator's limits (at most {MAX_LISTED_MEMBERS} members, and \
+         at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_TEXT_BYTES} bytes per member)"
     );
     Err(EtcdCallError::Refused { code: tonic::Code::OutOfRange, message })
 }

@@ -98,7 +98,7 @@ impl Executor<'_> {
             "resourceVersion": claim.resource_version(),
             "ownerReferences": remaining,
         }});
-        let (name, what) = (claim.name_any(), "the volume claim");
+        let (name, what) = (claim.name_any(), "the PVC");
         self.patch_if_unchanged::<PersistentVolumeClaim>(name, Patch::Merge, change, what)
             .await
             .map(drop)

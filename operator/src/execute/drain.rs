@@ -41,7 +41,7 @@ impl Executor<'_> {
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
             Err(failed) if failed.non_transient_error().is_some() => {
-                debug!(%failed, "failed to drain the member; continuing without a drain");
+                debug!(%failed, "failed to take the member out of the client Service; continuing anyway");
                 return Ok(Ok(()));
             }
             Err(failed) => return Err(failed),

@@ -39,7 +39,7 @@ pub enum DeferReason {
     NobodyToAsk(String),
     /// The StorageClass or the API server rejected the volume expansion.
     #[error(
-        "Kubernetes rejected the volume expansion: {0}; use a StorageClass with \
+        "Kubernetes rejected the volume expansion: {0}. Use a StorageClass with \
          allowVolumeExpansion: true, or set spec.storage.size back to the value of \
          status.volumeSize"
     )]
@@ -61,7 +61,7 @@ pub enum DeferReason {
     #[error("{0} (another pod of this cluster has just been evicted, or is not ready yet)")]
     BudgetSpent(String),
     /// The member is leaving the client Service.
-    #[error("the member is leaving the client Service first, so that clients reconnect to others")]
+    #[error("waiting for the member to leave the client Service, so that its clients reconnect to other members")]
     Draining { retry_in: Duration },
     /// The named object has changed since it was observed.
     #[error("{0} has changed since it was read; the next reconcile reads it again")]

@@ -49,10 +49,10 @@ impl Executor<'_> {
                     self.check_voters_see_leader(since, leaving, observed).await
                 }
                 KeepsVolume(ordinal) => {
-                    require(self.has_intact_pvc(ordinal, observed).await, "the volume claim")
+                    require(self.has_intact_pvc(ordinal, observed).await, "the PVC")
                 }
                 LacksClaim(ordinal) => {
-                    require(self.lacks_usable_pvc(ordinal, observed).await?, "the volume claim")
+                    require(self.lacks_usable_pvc(ordinal, observed).await?, "the PVC")
                 }
                 IsOpen(node) => self.check_node_schedulable(node).await,
                 MayBeMade(ordinal) => Ok(self.dry_run_new_pod(ordinal, observed).await?),
@@ -135,7 +135,7 @@ impl Executor<'_> {
                 _ => self.has_intact_pvc(ordinal, observed).await,
             };
             if !keeps {
-                return Err(DeferReason::Stale("the volume claim"));
+                return Err(DeferReason::Stale("the PVC"));
             }
         }
         Ok(())
@@ -173,11 +173,11 @@ impl Executor<'_> {
         let is_pending = observed.claims.get(&ordinal).is_some_and(|it| !it.has_volume());
         let rests_on_absence = claim.is_none() || (is_pending && loss == DataLoss::VolumeGoing);
         if rests_on_absence && !self.lacks_usable_pvc(ordinal, observed).await.unwrap_or(false) {
-            return Err(DeferReason::Stale("the volume claim"));
+            return Err(DeferReason::Stale("the PVC"));
         }
         let name = identity.pvc_name(ordinal);
         if !self.is_object_unchanged::<PersistentVolumeClaim>(&name, claim, None).await {
-            return Err(DeferReason::Stale("the volume claim"));
+            return Err(DeferReason::Stale("the PVC"));
         }
         Ok(())
     }

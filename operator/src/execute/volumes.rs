@@ -20,13 +20,13 @@ impl Executor<'_> {
     /// Patches a member's PVC. `change` must contain the observed UID and `resourceVersion`.
     pub(super) async fn patch_claim(&self, ordinal: u32, change: Value) -> StepResult {
         let name = self.desired.identity.pvc_name(ordinal);
-        self.strategic_patch::<PersistentVolumeClaim>(name, change, "the volume claim").await
+        self.strategic_patch::<PersistentVolumeClaim>(name, change, "the PVC").await
     }
 
     /// Deletes a member's PVC. Kubernetes keeps it until the last pod that uses it is gone.
     pub(super) async fn delete_claim(&self, ordinal: u32, seen: ObservedVersion<'_>) -> StepResult {
         let name = self.desired.identity.pvc_name(ordinal);
-        self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the volume claim").await
+        self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the PVC").await
     }
 
     /// Deletes the StatefulSet and leaves its pods running, so that it can be created with a new volume claim template.

@@ -120,7 +120,7 @@ fn without_empty_entries(entries: Vec<String>) -> Vec<String> {
 }
 
 fn parse_count(text: &str) -> Result<usize, &'static str> {
-    text.trim().parse().ok().filter(|it| *it > 0).ok_or("write a whole number, 1 or more")
+    text.trim().parse().ok().filter(|it| *it > 0).ok_or("expected a whole number, 1 or more")
 }
 
 /// Trims a list entry and checks it. An empty entry, as after a trailing comma, is dropped later.
@@ -133,13 +133,13 @@ fn parse_entry(
 }
 
 fn parse_account(text: &str) -> Result<String, &'static str> {
-    parse_entry(text, |it| it.splitn(2, '/').all(is_possible_name), "write NAME or NAMESPACE/NAME")
+    parse_entry(text, |it| it.splitn(2, '/').all(is_possible_name), "expected NAME or NAMESPACE/NAME")
 }
 
 fn parse_issuer(text: &str) -> Result<String, &'static str> {
     let is_valid =
         |it: &str| it.strip_suffix("/*").unwrap_or(it).splitn(2, '/').all(is_possible_name);
-    parse_entry(text, is_valid, "write NAME, KIND/NAME or Issuer/*")
+    parse_entry(text, is_valid, "expected NAME, KIND/NAME or Issuer/*")
 }
 
 fn parse_join_target(text: &str) -> Result<String, &'static str> {
@@ -147,7 +147,7 @@ fn parse_join_target(text: &str) -> Result<String, &'static str> {
         it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || is_possible_name(it.strip_prefix("*.").unwrap_or(it))
     };
-    parse_entry(text, is_valid, "write HOST or *.SUFFIX, without a scheme, port or prefix length")
+    parse_entry(text, is_valid, "expected HOST or *.SUFFIX, without a scheme, port or prefix length")
 }
 
 fn parse_shard_name(text: &str) -> Result<String, &'static str> {

@@ -120,7 +120,7 @@ impl CrdMonitor {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
                 "the CustomResourceDefinition {name} was deleted, so Kubernetes deletes all \
-                 resources of that kind; volumes with the retentionPolicy Retain are kept"
+                 resources of that kind (volumes with the retentionPolicy Retain are kept)"
             ),
             CrdState::Missing => format!("there is no CustomResourceDefinition {name}"),
             _ => format!(

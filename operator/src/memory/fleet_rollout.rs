@@ -98,7 +98,7 @@ impl FleetRollout {
                 warn!(
                     namespace,
                     cluster,
-                    "a member has not recovered from its restart for the new operator release"
+                    "an operator upgrade restarted a member, and the member has not recovered from its restart"
                 );
             }
         }
@@ -108,7 +108,7 @@ impl FleetRollout {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "a cluster that was updated earlier is not healthy yet; the operator's log names it"
+            "a cluster that was updated earlier is not healthy yet; see the operator's log for its name"
         } else if slots.len() - failures >= self.limits.width {
             "other clusters are being updated first"
         } else {

@@ -235,12 +235,12 @@ const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
     }),
     (
         "cluster_certificates_valid",
-        "1 if members present the desired certificate, 0 if it cannot be used",
+        "1 if members present the desired certificate, 0 if that certificate cannot be used",
         |it| it.certificates_valid.map(i64::from),
     ),
     (
         "cluster_certificate_expiry_timestamp_seconds",
-        "Unix time of status.tls.notAfter, when the first certificate expires",
+        "Unix time of the earliest certificate expiry (status.tls.notAfter)",
         |it| it.certificate_expiry,
     ),
 ];
@@ -285,12 +285,12 @@ impl Collector for ClusterCollector {
         }
         family(
             "cluster_phase",
-            "1 for the current phase of the cluster",
+            "Always 1; the phase label is the cluster's current phase",
             &samples_if_observed(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
         )?;
         family(
             "cluster_waiting",
-            "1 for the operator's current wait reason",
+            "1 while the operator is waiting on the cluster; the reason label says why",
             &samples_if_observed(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()

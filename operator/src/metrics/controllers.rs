@@ -83,7 +83,7 @@ impl Collector for ControllerCollector {
         let depth: usize = backlogs.iter().map(|(depth, _)| depth).sum();
         let oldest = backlogs.iter().filter_map(|(_, oldest)| *oldest).min();
         let gauges = [
-            ("queue_depth", "Clusters that are due and wait for a reconcile slot", depth as f64),
+            ("queue_depth", "Number of clusters that are queued for a free reconcile slot", depth as f64),
             (
                 "queue_oldest_wait_seconds",
                 "Longest time that a cluster has been waiting for a reconcile slot",
@@ -91,12 +91,12 @@ impl Collector for ControllerCollector {
             ),
             (
                 "unsynced_caches",
-                "Number of resource kinds whose list the operator is waiting for",
+                "Number of resource kinds whose watch cache has not synced yet",
                 self.unsynced_caches().len() as f64,
             ),
             (
                 "unmanaged_clusters",
-                "Clusters that this operator cannot claim, or that no shard has claimed",
+                "Number of clusters that this operator shard cannot take over, or that no shard manages",
                 unmanaged as f64,
             ),
         ];

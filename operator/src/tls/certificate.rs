@@ -96,8 +96,8 @@ fn describe_verification_error(
         ),
         (
             "UnsupportedCertVersion",
-            "it is an X.509 version 1 certificate, which has no subject alternative names: reissue \
-             it with them, for example with `openssl x509 -req -extfile`",
+            "it is an X.509 version 1 certificate, which has no subject alternative names (SANs). \
+             Reissue it with SANs, for example with `openssl x509 -req -extfile`",
         ),
         (
             "KeyMismatch",
@@ -150,7 +150,8 @@ pub(super) fn first_name_covered_by_cert(
         let expected = names.first().cloned().unwrap_or_default();
         if has.is_empty() {
             return Err(TlsError::Unsound(format!(
-                "it has no DNS or IP subject alternative names (SANs), and clients ignore the common name: reissue it with the SAN {expected}"
+                "it has no DNS or IP subject alternative names (SANs), and clients ignore the \
+                 common name. Reissue it with the SAN {expected}"
             )));
         }
         let why = format!("it is valid for {}, but clients connect to {expected}", has.join(", "));

@@ -45,7 +45,7 @@ pub enum ArchiverError {
         why: ConnectionError,
     },
     /// No member has responded since the archiver started.
-    #[error("failed to reach the cluster")]
+    #[error("the log archiver failed to reach the cluster")]
     Unreached(#[source] ConnectionError),
     #[error("writes since {until:.0} are not backed up: failed to store {file}")]
     NotStored {

@@ -165,7 +165,7 @@ impl LogArchiver<'_> {
             Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
                 if self.needs_fragments =>
             {
-                Some("etcd timed out sending the next revision, which is too large".to_owned())
+                Some("the next revision is too large for etcd to send before the timeout".to_owned())
             }
             _ => None,
         };
@@ -235,8 +235,7 @@ impl LogArchiver<'_> {
         if revision - last > MAX_CATCH_UP_REVISIONS {
             self.start_log_awaiting_backup(member, history).await?;
             return needed(format!(
-                "the change log ends at revision {last}, too far behind the cluster's revision \
-                 {revision}"
+                "the change log ends at revision {last}, too far behind the cluster's revision {revision} to catch up"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;

@@ -35,8 +35,8 @@ pub enum UnpackError {
     Cut,
     /// The file unpacks to more than this many bytes.
     #[error(
-        "it unpacks to more than the limit of {} MiB: raise spec.options.quotaBackendBytes, or \
-         upload the extracted snapshot", .0 >> 20
+        "the file unpacks to more than the limit of {} MiB: raise spec.options.quotaBackendBytes, \
+         or upload the extracted snapshot", .0 >> 20
     )]
     TooLarge(u64),
     /// A zip archive holds this number of files.

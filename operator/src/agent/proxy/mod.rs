@@ -105,9 +105,9 @@ impl ProxyRules {
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidProxy {
     /// The value is not a URL.
-    #[error("{0} is not the address of a proxy, such as http://proxy.example.org:3128")]
+    #[error("environment variable {0} is not a valid proxy URL: use a URL such as http://proxy.example.org:3128")]
     NoAddress(&'static str, #[source] InvalidUri),
-    #[error("{0} has the unsupported proxy scheme {1}: use http, https or socks5")]
+    #[error("environment variable {0} has the unsupported proxy scheme {1}: use http, https or socks5")]
     Scheme(&'static str, String),
 }
 

@@ -44,8 +44,7 @@ pub enum StoreError {
     NoIdentity(&'static str),
     /// An Azure store uses a ServiceAccount but does not set `account`.
     #[error(
-        "the Azure store has a serviceAccountName but no account: set account to the name of the \
-         storage account"
+        "the Azure store has a serviceAccountName but no account: set `account` to the name of the storage account"
     )]
     NoAccount,
     /// The cloud provider did not issue credentials for the ServiceAccount.
@@ -140,7 +139,7 @@ const CONFIGURATION_HINTS: [(&str, &str); 5] = [
 pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
     match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
-        Some((_, advice)) => format!("{advice} in the store configuration: {message}"),
+        Some((_, advice)) => format!("{advice} in the store configuration to fix this error: {message}"),
         None => message,
     }
 }

@@ -64,7 +64,7 @@ impl EtcdClusterSpec {
         let peers_use_tls12 =
             self.size > 1 && flag_value(flags, "tls-max-version") == Some("TLS1.2");
         let why = if !cipher_suites_flag_has_any(flags, &[HTTP2_ECDSA_SUITE, HTTP2_RSA_SUITE])? {
-            "lacks the suite that HTTP/2 requires, so etcd would not start"
+            "lacks the cipher suite that HTTP/2 requires, so etcd would not start"
         } else if cipher_suites_flag_has_any(flags, &ECDSA_SUITES)? {
             return None;
         } else if tls.secret_ref.is_none() {

@@ -193,7 +193,8 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let value = |name| flag_value(flags, name);
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
-        return Some("enable-lease-checkpoint-persist needs enable-lease-checkpoint".to_owned());
+        return Some("enable-lease-checkpoint-persist needs enable-lease-checkpoint: set both flags \
+             to true".to_owned());
     }
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
     if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {
@@ -213,7 +214,7 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let has_http2_suite = suites.contains("AES_128_GCM_SHA256");
     (!has_http2_suite).then(|| {
         let suite = cipher_suites::HTTP2_ECDSA_SUITE;
-        format!("cipher-suites lacks the suite that HTTP/2 requires: add {suite}")
+        format!("cipher-suites lacks the cipher suite that HTTP/2 requires: add {suite}")
     })
 }
 
@@ -232,7 +233,7 @@ fn expected_format(form: FlagType) -> String {
              TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
         }
         TokenProvider => {
-            "simple, or jwt with its options, such as jwt,sign-method=RS256,priv-key=/jwt/key.pem,ttl=10m"
+            "`simple`, or `jwt` followed by its options, such as jwt,sign-method=RS256,priv-key=/jwt/key.pem,ttl=10m"
         }
         Origins => "URLs with a port and no path, such as https://shop.example:443, or a single *",
         NumberUpTo(max) => return format!("a whole number up to {max}"),

@@ -94,8 +94,8 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
             "the data of EtcdCluster {name} was replaced before this backup was taken. If a \
-             restore replaced the data, look for the old data in an EtcdBackup with the annotation \
-             etcd.etcd.io/before-restore"
+             restore replaced the data, look for the old data in the EtcdBackup that has the \
+             annotation etcd.etcd.io/before-restore"
         );
         let status = status.with_wait_reason(BackupWaitReason::NotStarted, why);
         return failed_backup_step(seen, status);

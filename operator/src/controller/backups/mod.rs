@@ -210,7 +210,7 @@ impl BackupContext {
         backup: &EtcdBackup,
     ) -> Result<Option<EtcdBackup>, BackupError> {
         let backups: Api<EtcdBackup> = self.namespaced_api(&backup.namespace().unwrap_or_default());
-        backups.get_opt(&backup.name_any()).await.map_err(wrap_kube_error("read the backup"))
+        backups.get_opt(&backup.name_any()).await.map_err(wrap_kube_error("read the EtcdBackup"))
     }
 
     /// Whether the cached `backup` has the same `resourceVersion` as the one on the API server. This matters because a
@@ -254,7 +254,7 @@ impl BackupContext {
         let clusters: Api<EtcdCluster> =
             self.namespaced_api(&backup.namespace().unwrap_or_default());
         let live = find_by_name(&clusters, &backup.spec.cluster_ref.name).await;
-        let live = live.map_err(wrap_kube_error("read the cluster"))?;
+        let live = live.map_err(wrap_kube_error("read the EtcdCluster"))?;
         Ok(live.as_ref().and_then(id))
     }
 
@@ -304,7 +304,7 @@ impl BackupContext {
     ) -> Result<bool, BackupError> {
         let pods: Api<Pod> = self.namespaced_api(&backup.namespace().unwrap_or_default());
         let name = backup_pod_name(&backup.name_any(), attempt);
-        let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the pod"))?;
+        let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the backup pod"))?;
         let uid = backup.uid().unwrap_or_default();
         let own = pod.filter(|pod| is_owned_by(pod, &uid));
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
@@ -355,7 +355,7 @@ impl BackupContext {
         let backups = self.namespaced_api(&identity.namespace);
         let preflight = arguments::restore_preflight_args(backup, &backups).await;
         let preflight =
-            preflight.map_err(wrap_kube_error("read the backup that is to be restored"))?;
+            preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {
@@ -382,7 +382,7 @@ impl BackupContext {
         let pod = with_pull_policy(pod, self.pull_policy.as_deref());
         let pods = self.namespaced_api(&identity.namespace);
         let made = create_agent_pod(&pods, pod, &cluster.spec.resources).await;
-        if made.map_err(wrap_kube_error("create the pod"))? {
+        if made.map_err(wrap_kube_error("create the backup pod"))? {
             let (namespace, member) = (identity.namespace, &attempt.member);
             let pod = backup_pod_name(&backup.name_any(), attempt.number);
             info!(namespace, pod, member, "backing up");
@@ -402,7 +402,7 @@ impl BackupContext {
         }
         let clusters: Api<EtcdCluster> = self.namespaced_api(&identity.namespace);
         let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
-        let drill = drill.map_err(wrap_kube_error("read the restore drill's EtcdCluster"))?;
+        let drill = drill.map_err(wrap_kube_error("read the EtcdCluster of the drill (restore test)"))?;
         let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
@@ -430,7 +430,7 @@ impl BackupContext {
         match backups.patch(&backup.name_any(), &params, &patch).await {
             Ok(noted) => Ok(Arc::new(noted)),
             Err(kube::Error::Api(answer)) if [403, 404].contains(&answer.code) => Ok(backup),
-            Err(error) => Err(wrap_kube_error("record the time of the backup")(error)),
+            Err(error) => Err(wrap_kube_error("annotate the EtcdBackup with its request time")(error)),
         }
     }
 
@@ -460,7 +460,7 @@ impl BackupContext {
                 Box::pin(self.write_backup_status(backup, &status)).await
             }
             Ok(_) => Ok(true),
-            Err(error) => Err(wrap_kube_error("write the status of the backup")(error)),
+            Err(error) => Err(wrap_kube_error("update the EtcdBackup's status")(error)),
         }
     }
 
@@ -516,7 +516,7 @@ impl BackupContext {
     async fn delete_pod(&self, namespace: &str, pod: &AgentPod) -> Result<(), BackupError> {
         let uid = Some(pod.uid.clone());
         let deleted = delete_by_uid::<Pod>(&self.namespaced_api(namespace), &pod.name, uid).await;
-        deleted.map_err(wrap_kube_error("delete the pod"))
+        deleted.map_err(wrap_kube_error("delete the backup pod"))
     }
 }
 

@@ -86,7 +86,8 @@ impl CertificateReconciler<'_> {
         let certificate = match self.ensure_certificate_resource(issuer).await {
             Ok(certificate) => certificate,
             Err(CertificateError::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
-                let why = "issuerRef is set, but cert-manager is not installed";
+                let why = "spec.tls.issuerRef is set, but cert-manager is not installed: install \
+                     it, or remove issuerRef";
                 return Ok(IssuanceResult::from_error(why.to_owned()));
             }
             // Members keep their current certificate.
@@ -102,8 +103,8 @@ impl CertificateReconciler<'_> {
         let IssuerReference { kind, name: signer, .. } = issuer;
         let detail = pending.map_or("no status reported", |it| it.message.as_str());
         let why = format!(
-            "cert-manager has not signed Certificate {name} with {kind} {signer} yet: {detail}; \
-             see `kubectl describe certificaterequests`"
+            "cert-manager has not signed Certificate {name} with {kind} {signer} yet ({detail}). \
+             For details, see `kubectl describe certificaterequests`"
         );
         let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();

@@ -13,8 +13,8 @@ use crate::{
     tls::{ActiveCertificates, JoinCredentials, JoinedCas},
 };
 
-pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set it \
-     to {}, or to {mode: Preferred} if clients connect without TLS";
+pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set \
+     spec.tls to {}, or to {mode: Preferred} if clients connect without TLS";
 
 /// The parts of an EtcdCluster that determine how its join Secret is used.
 #[derive(Clone, Copy, Hash)]
@@ -69,8 +69,9 @@ impl<'a> JoinSettings<'a> {
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
                 "any certificate signed by {names}, the CA of the joined cluster, is accepted as a \
-                 client certificate; set spec.tls.trustJoinedCAForClients to false once clients \
-                 have new certificates, or to true to keep this"
+                 client certificate. Once clients have new certificates, set \
+                 spec.tls.trustJoinedCAForClients to false. To keep trusting that CA, set the \
+                 field to true"
             )
         })
     }
@@ -104,8 +105,8 @@ impl CertificateReconciler<'_> {
         if before.is_none() && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged, and new peer certificates would not work with \
-                 the external members: restore that Secret, or create the join Secret again, with \
-                 peer-ca.crt, and name it in spec.bootstrap.join.secretRef",
+                 the external members. Restore that Secret, or point spec.bootstrap.join.secretRef \
+                 at a join Secret that includes peer-ca.crt",
                 self.desired.identity.tls_secret_name()
             )));
         }

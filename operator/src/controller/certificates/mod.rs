@@ -267,7 +267,8 @@ impl CertificateReconciler<'_> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
-        let missing = || format!("there is no Secret {name}, and the cluster is paused");
+        let missing = || format!("Secret {name} is missing or damaged, and the operator does not \
+             recreate it while the cluster is paused");
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
         let copy = kept.as_ref().map(join_secret::read_copy).unwrap_or_default();
         Ok((self.build_certificates(&in_use, &copy, None, BTreeSet::new())?, Stability::Unsettled))
@@ -443,13 +444,14 @@ impl CertificateReconciler<'_> {
         Some(if are_accepted {
             format!(
                 "any certificate signed by {signer} is accepted as a client certificate; set \
-                 spec.tls.trustIssuerForClients to true to keep this, or to false to stop it"
+                 spec.tls.trustIssuerForClients to true to keep accepting these certificates, or \
+                 to false to reject them"
             )
         } else {
             format!(
-                "client certificates signed by {signer} are rejected, even if an earlier \
-                 cluster of this name accepted them; set spec.tls.trustIssuerForClients to true \
-                 to accept them, or to false to keep rejecting them"
+                "client certificates signed by {signer} are rejected, even if an earlier cluster \
+                 of this name accepted them. Set spec.tls.trustIssuerForClients to true to accept \
+                 them, or to false to keep rejecting them"
             )
         })
     }
@@ -508,7 +510,7 @@ impl CertificateReconciler<'_> {
             let target = render::ca_secret(self.desired, next);
             self.create_or_update(kept.as_ref(), target).await?;
         }
-        let damaged = || format!("Secret {} is damaged", identity.ca_secret_name());
+        let damaged = || format!("Secret {} is damaged: the cluster's CAs cannot be read from it", identity.ca_secret_name());
         next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
     }
 

@@ -230,7 +230,7 @@ pub(super) async fn reconcile_ownership(
             namespace,
             cluster = name,
             lease,
-            "not managing the cluster: it is left to a shard that selects it"
+            "not managing the cluster: leaving it to an operator shard whose selector matches it"
         );
     }
     match ownership {

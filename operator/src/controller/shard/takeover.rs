@@ -123,8 +123,9 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                 namespace,
                 cluster,
                 lease,
-                "still waiting for this Lease to release the cluster: check that no two selectors overlap, \
-                 and that this operator may update the Lease"
+                "still waiting for the operator shard that holds this Lease to release the \
+                 cluster. Check that the shards' selectors do not overlap, and that this operator \
+                 may update the Lease"
             );
         }
         sleep(PENDING_CHECK_INTERVAL).await;
@@ -139,7 +140,7 @@ async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
         if !shard.is_crd_outdated()
             && let Err(error) = shard.claim(kube, &cluster).await
         {
-            debug!(lease, %error, "failed to claim a cluster");
+            debug!(lease, %error, "failed to take over a cluster from another shard");
         }
     };
     futures::stream::iter(clusters).for_each_concurrent(MAX_CONCURRENT_CLAIMS, claim).await;

@@ -81,8 +81,8 @@ impl ReconcileRound<'_> {
             return Ok(true);
         }
         if !requires_certs && !users.is_empty() {
-            let why = "EtcdUsers need client certificates: set spec.tls of the EtcdCluster, with \
-                 mode: Required and clientCertificates: true";
+            let why = "EtcdUsers need client certificates: set spec.tls of the EtcdCluster to \
+                 {mode: Required, clientCertificates: true}";
             let condition = UserCondition::not_ready("ClientCertificatesRequired", why);
             self.write_user_statuses(&users, &condition).await?;
             memory.record_user_sync(self.cluster, fingerprint, UserSyncOutcome::Settled);
@@ -135,7 +135,8 @@ impl ReconcileRound<'_> {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
         };
-        let condition = UserCondition::not_ready("ClusterPaused", "the cluster is paused");
+        let condition = UserCondition::not_ready("ClusterPaused", "the cluster is paused, so \
+             changes to this EtcdUser are not applied yet");
         for user in users.iter().filter(has_changed) {
             write_user_status(self.context, user, &condition).await?;
         }
@@ -176,7 +177,7 @@ impl ReconcileRound<'_> {
         all_require: bool,
     ) -> Result<Result<UserSyncOutcome, String>, ReconcileFailed> {
         let voters = observed.responding_voters();
-        let Some((pod, _)) = voters.first() else { return Ok(Err("no voter responds".to_owned())) };
+        let Some((pod, _)) = voters.first() else { return Ok(Err("no voting member is responding".to_owned())) };
         let dial = self.context.backend.etcd.as_ref();
         let member = match self.connections.connect_to_pod(dial, pod).await {
             Ok(member) => member,
@@ -201,8 +202,8 @@ impl ReconcileRound<'_> {
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         if !found.enabled && !target.is_empty() && !observed.others.urls.is_empty() {
-            let why = "cannot enable etcd authentication while the cluster has external members: \
-                 their clients have no certificates";
+            let why = "cannot enable etcd authentication while the cluster has external members, \
+                 because their clients have no certificates";
             self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }

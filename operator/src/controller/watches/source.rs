@@ -79,7 +79,7 @@ where
             is_excused = need == Need::Shortcut || need == Need::Optional && is_unavailable;
             sync.set_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
-                let next = if is_excused { "continuing without that cache" } else { "retrying" };
+                let next = if is_excused { "continuing without caching them" } else { "retrying" };
                 warn!(
                     error = error_chain_to_string(error),
                     "failed to list {}, {next}",

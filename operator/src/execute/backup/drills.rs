@@ -85,7 +85,8 @@ impl Executor<'_> {
             started.clone()
         } else {
             let why = format!(
-                "an EtcdCluster named {name} already exists and is not a drill of this cluster; the drill needs that name"
+                "the drill (restore test) needs to create EtcdCluster {name}, but an unrelated \
+                 EtcdCluster already has that name"
             );
             failed(&backup, why)
         })

@@ -96,7 +96,7 @@ impl Executor<'_> {
                 self.patch_claim(0, change).await?
             }
             None if self.create_pvc(name, None, &self.desired.storage_size).await? => Ok(()),
-            None => Err(DeferReason::Stale("the volume claim")),
+            None => Err(DeferReason::Stale("the PVC")),
         };
         if claimed.is_err() {
             return Ok(claimed);

@@ -25,8 +25,9 @@ enum DrillHashComparison {
     Unknown(String),
 }
 
-const DRILL_PASSED_MESSAGE: &str = "etcd serves the restored backup";
-const HISTORY_COMPACTED_MESSAGE: &str = "etcd serves the restored backup, but its keys could not be compared because history was \
+const DRILL_PASSED_MESSAGE: &str = "the backup was restored and etcd started on it";
+const HISTORY_COMPACTED_MESSAGE: &str = "the backup was restored and etcd started on it, but the \
+     restored keys could not be compared with the original keys, because etcd's history was \
      compacted during the backup";
 
 impl Executor<'_> {
@@ -40,10 +41,10 @@ impl Executor<'_> {
         let cluster = &self.desired.identity.name;
         let found = self.compare_with_backup(observed, backup).await;
         let found = found.inspect_err(|why| {
-            debug!(cluster, backup, why, "cannot compare the drill with its backup yet")
+            debug!(cluster, backup, why, "cannot verify the data of the drill (restore test) yet")
         });
         let found = found.ok()?;
-        info!(cluster, backup, ?found, "compared the drill with its backup");
+        info!(cluster, backup, ?found, "compared the data of the drill (restore test) with the backup");
         let result = match found {
             DrillHashComparison::Same => Ok(None),
             DrillHashComparison::Unknown(why) => Ok(Some(why)),
@@ -63,8 +64,8 @@ impl Executor<'_> {
         let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
-                "{DRILL_PASSED_MESSAGE}, but its keys could not be compared because EtcdBackup {backup} no \
-                 longer exists"
+                "{DRILL_PASSED_MESSAGE}, but the restored keys could not be compared with the \
+                 original keys, because EtcdBackup {backup} no longer exists"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
@@ -78,7 +79,7 @@ impl Executor<'_> {
             }
             Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
-                    "{DRILL_PASSED_MESSAGE}, but comparing its keys timed out after {after:?}"
+                    "{DRILL_PASSED_MESSAGE}, but verifying the restored keys timed out after {after:?}"
                 );
                 return Ok(DrillHashComparison::Unknown(why));
             }
@@ -95,7 +96,8 @@ impl Executor<'_> {
             DrillHashComparison::Same
         } else {
             DrillHashComparison::Differs(format!(
-                "the keys restored from {backup} are not those that were backed up: their hash at revision {revision} is {}, expected {hash}",
+                "the keys restored from backup {backup} are not those that were backed up: their \
+                 hash at revision {revision} is {}, expected {hash}",
                 restored.hash
             ))
         })

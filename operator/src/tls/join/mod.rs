@@ -57,8 +57,8 @@ pub(crate) struct JoinCredentials {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidJoinSecret {
     #[error(
-        "has none of the keys that the operator reads: add ca.crt, tls.crt and tls.key of a \
-         client, or username and password"
+        "has none of the keys that the operator reads: add ca.crt, tls.crt and tls.key for a \
+         client certificate, or add username and password"
     )]
     Empty,
     #[error("has {has} but no {lacks}: add {lacks}")]
@@ -72,8 +72,8 @@ pub(crate) enum InvalidJoinSecret {
     BundleTooLarge(&'static str),
     #[error(
         "has no CA in ca.crt that signed tls.crt, so the new members would reject the existing \
-         clients: append the CA of the client certificates to ca.crt (client-ca.crt in the TLS \
-         Secret of an EtcdCluster)"
+         clients. Append the CA of the client certificates to ca.crt. If you are joining an \
+         EtcdCluster, that CA is client-ca.crt in its TLS Secret"
     )]
     UnknownClientCa,
     #[error(

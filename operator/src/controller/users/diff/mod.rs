@@ -75,7 +75,7 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
         }
     };
     let all: Vec<String> = spec.permissions.iter().map(one).collect();
-    if all.is_empty() { "may do nothing".to_owned() } else { format!("may {}", all.join(", ")) }
+    if all.is_empty() { "has no permissions".to_owned() } else { format!("may {}", all.join(", ")) }
 }
 
 /// Returns warnings for the EtcdUser's status. `runs` is the etcd version that a member runs, if known.
@@ -86,7 +86,7 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
     let runs = runs.filter(|_| reads);
     if let Some((runs, better)) = runs.and_then(|it| Some((it, it.watch_auth_fix_version()?))) {
         all.push(format!(
-            "etcd {runs} also lets this user watch keys beyond the end of its permitted range: \
+            "a bug in etcd {runs} lets this user watch keys beyond the end of its permitted range: \
              set spec.version of the EtcdCluster to {better} or later"
         ));
     }
