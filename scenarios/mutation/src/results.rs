@@ -56,7 +56,8 @@ impl MutationResults {
         match caught {
             Some((stage, command)) => format!("caught by {stage}: {command}"),
             None if self.stages.iter().any(|it| it.reached.contains(&id)) => "survived".to_owned(),
-            None => "survived; no command changes the value of this guard".to_owned(),
+            None => "survived; in every test command, the condition was not evaluated or already \
+                 had the forced value".to_owned(),
         }
     }
 }

@@ -179,7 +179,8 @@ impl User {
             let found = found.as_deref().unwrap_or("nothing").to_owned();
             let expected = expected.as_deref().unwrap_or("nothing");
             format!(
-                "{BACKUP_MARKER_KEY} is {found}, but was {expected} when the backup was requested"
+                "key {BACKUP_MARKER_KEY} holds {found}, but held {expected} when the backup was \
+                 requested"
             )
         }))
     }

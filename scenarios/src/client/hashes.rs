@@ -25,7 +25,7 @@ impl User {
     async fn compare_hashes(&self, pods: Vec<PodWithAddress>) -> HashComparison {
         let (mut members, mut newest) = (Vec::new(), 0);
         for (pod, address) in pods {
-            let address = address.ok_or_else(|| format!("{} has no address", pod.name))?;
+            let address = address.ok_or_else(|| format!("pod {} has no address", pod.name))?;
             let mut client = await_response(&pod.name, self.endpoint.dial_member(&address)).await?;
             newest = newest.max(read_revision(&pod.name, &mut client).await?);
             members.push((pod.name, client));
@@ -35,7 +35,8 @@ impl User {
             let revision = read_revision(&name, &mut client).await?;
             if revision < newest {
                 return Ok(Some(format!(
-                    "{name} is at revision {revision}, but another member is at revision {newest}"
+                    "member {name} is at revision {revision}, but another member is at revision \
+                     {newest}"
                 )));
             }
             let response = await_response(&name, client.hash_kv(newest)).await?;
@@ -47,14 +48,14 @@ impl User {
         }
         let each: Vec<_> = hashes.iter().map(|(name, _, it)| format!("{name} {it:08x}")).collect();
         let differ = hashes.iter().any(|(_, _, hash)| hash != first);
-        Ok(differ.then(|| format!("at revision {newest} the hashes are {}", each.join(", "))))
+        Ok(differ.then(|| format!("the members' data differs: at revision {newest} the hashes are {}", each.join(", "))))
     }
 }
 
 /// Returns the member's revision. The read is linearizable, so the revision includes all earlier writes.
 async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
     let read = await_response(name, client.get("scenarios/barrier", None)).await?;
-    read.header().map(|it| it.revision()).ok_or_else(|| format!("{name} returned no revision"))
+    read.header().map(|it| it.revision()).ok_or_else(|| format!("member {name} returned no revision"))
 }
 
 async fn await_response<T>(
@@ -62,6 +63,6 @@ async fn await_response<T>(
     request: impl Future<Output = Result<T, impl Display>>,
 ) -> Result<T, String> {
     let response = timeout(REQUEST_TIMEOUT, request).await;
-    let response = response.map_err(|_| format!("{name} did not respond in time"))?;
-    response.map_err(|why| format!("the request to {name} failed: {why}"))
+    let response = response.map_err(|_| format!("member {name} did not respond in time"))?;
+    response.map_err(|why| format!("the request to member {name} failed: {why}"))
 }

@@ -114,13 +114,13 @@ impl User {
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
-            return Ok(Some(format!("status.backup.continuous is {status}")));
+            return Ok(Some(format!("continuous backup is not running: status.backup.continuous is {status}")));
         }
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "the restore target was recorded at {then}, but status.backup.continuous is \
-                 {status}"
+                "continuous backup does not reach back to the restore target at {then}; \
+                 status.backup.continuous is {status}"
             )));
         }
         let age = self.elapsed().saturating_sub(at);
@@ -188,16 +188,18 @@ impl User {
             if !is_same {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
-                return Ok(Some(format!("{key} is {is}, but at the restore target it was {was}")));
+                return Ok(Some(format!("key {key} is {is}, but at the restore target it was {was}")));
             }
         }
         if let Some(key) = keys.keys().find(|key| exactly && !target.keys.contains_key(*key)) {
             let key = String::from_utf8_lossy(key);
-            return Ok(Some(format!("{key} exists, but was written after the restore target")));
+            return Ok(Some(format!("key {key} was written after the restore target, but still exists after the \
+                 restore")));
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "{LEASED_KEY} has a lease of {granted} s, but had one of {LEASE_TTL_SECS} s at the restore target"
+                "key {LEASED_KEY} has a lease of {granted} s, but had one of {LEASE_TTL_SECS} s \
+                 at the restore target"
             )
         }))
     }

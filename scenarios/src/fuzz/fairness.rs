@@ -105,7 +105,7 @@ impl FairnessChecker {
         let _ = self.state.apply_instruction(instruction);
         let is_too_much = self.lost > 1 || (self.lost == 1 && self.state.least < 3);
         if is_too_much && !self.may_lose_quorum {
-            return Err("more data is lost than a correct operator can recover");
+            return Err("the scenario destroys more data than a correct operator can recover");
         }
         Ok(())
     }

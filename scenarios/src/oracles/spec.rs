@@ -125,7 +125,8 @@ impl SpecOracle {
         let evidence = observed.pods.iter().find_map(|pod| {
             let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
             Some(format!(
-                "{} changed from etcd {frozen} to {version} without a maintenance approval",
+                "member {} changed from etcd {frozen} to {version} without a maintenance \
+                 approval",
                 pod.name
             ))
         })?;

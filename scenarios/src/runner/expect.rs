@@ -113,8 +113,8 @@ impl ScenarioRun<'_> {
         let another = |observed: &Observation| {
             let missing = match last_passed_drill_time(observed) {
                 Some(now) if Some(&now) != before.as_ref() => return Ok(()),
-                Some(last) => format!("no drill has passed since {last}"),
-                None => "no drill has finished yet, or the last one failed".to_owned(),
+                Some(last) => format!("no drill (restore test) has passed since {last}"),
+                None => "no drill (restore test) has finished yet, or the last one failed".to_owned(),
             };
             Err(format!("{missing}; {}", describe_conditions(observed)))
         };
@@ -291,7 +291,8 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(no_longer_holds_failure(expectation, "the volumes were deleted too"));
+                return Err(no_longer_holds_failure(expectation, "the volumes were deleted together with the \
+                     cluster"));
             }
             if too_much.is_empty() {
                 return Ok(());

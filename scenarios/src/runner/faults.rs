@@ -164,7 +164,7 @@ impl ScenarioRun<'_> {
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
-                self.add_timeline_note(format!("skipped, not supported in this world: {what}"));
+                self.add_timeline_note(format!("skipped, not supported with this --world: {what}"));
                 return Ok(());
             }
             Err(failed @ Kubernetes { .. }) if !is_required && !world.patience().is_zero() => {

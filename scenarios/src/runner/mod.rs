@@ -157,7 +157,7 @@ fn run_timeout(scenario: &Scenario) -> Duration {
 
 fn timeout_failure(after: Duration) -> RunFailure {
     let minutes = after.as_secs() / 60;
-    let reason = format!("the run was stuck: it timed out after {minutes} minutes");
+    let reason = format!("the run was stuck and timed out after {minutes} minutes");
     RunFailure::new(Verdict::Crash, reason)
 }
 

@@ -43,7 +43,7 @@ impl SplitBrainDetector {
                 let before = self.applied_with_peers.remove(&pod.uid);
                 if before > Some(member.applied) && self.found.insert(member.id) {
                     messages.push(format!(
-                        "etcd: {} bootstrapped an empty cluster of its own (split brain)",
+                        "etcd: member {} bootstrapped an empty cluster of its own (split brain)",
                         pod.name
                     ));
                 }

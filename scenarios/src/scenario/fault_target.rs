@@ -58,7 +58,8 @@ impl FaultTargetValidator {
                 "there is no {target} in a cluster of size {pods}: members are numbered from 0"
             )),
             (FaultTarget::Followers(count), Some(pods)) if count >= pods => Err(format!(
-                "a cluster of size {pods} does not have {target}: one member is the leader"
+                "a cluster of size {pods} does not have {target}, because one member is the \
+                 leader"
             )),
             _ => Ok(()),
         })

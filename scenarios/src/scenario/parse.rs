@@ -170,7 +170,8 @@ impl<'a> ScenarioParser<'a> {
             Statement::Environment(setting) => {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
                     let why =
-                        format!("an earlier line says `{earlier}`: remove one of the two lines");
+                        format!("this setting is given twice (an earlier line says `{earlier}`); \
+                             remove one of the two lines");
                     self.add_line_error(line, why);
                 }
             }

@@ -180,8 +180,9 @@ impl ScenarioState {
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let why = "this line needs an archived restore target: add `record a restore target` and \
-                   `expect the restore target is archived within 5m` first";
+        let why = "this line needs a restore target that the continuous backup has archived: add \
+             `record a restore target` and `expect the restore target is archived within 5m` \
+             first";
         require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
@@ -251,8 +252,8 @@ impl ScenarioState {
             Drilled { .. } => {
                 let size = self.require_cluster()?;
                 require_or_error(size > 0, "nothing is backed up while the cluster is at size 0")?;
-                let why = "no drills are scheduled at this point: add `schedule backups and \
-                           drills every 2m` first";
+                let why = "no drills (restore tests) are scheduled at this point: add `schedule \
+                     backups and drills every 2m` first";
                 require_or_error(self.has_drills, why)
             }
             MomentStored { .. } => {
@@ -288,11 +289,11 @@ impl ScenarioState {
         require_or_error(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
-                "this cluster's volumes are kept: expect `only volumes are left`, or end \
-                 the `cluster` line with `, volumes deleted with it`"
+                "this cluster's volumes are kept when it is deleted: use `expect only volumes \
+                 are left`, or end the `cluster` line with `, volumes deleted with it`"
             }
             VolumeRetention::Deleted => {
-                "deleting this cluster also deletes its volumes: expect `nothing is left`"
+                "deleting this cluster also deletes its volumes: use `expect nothing is left`"
             }
         };
         require_or_error(volumes == self.cluster.volumes, why)

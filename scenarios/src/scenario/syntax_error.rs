@@ -76,7 +76,7 @@ fn explain_unknown_keyword(
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
-        None => "`scenarios language` lists every sentence".to_owned(),
+        None => "`scenarios language` lists every sentence that a scenario may contain".to_owned(),
     });
     let here = canonical_sentences().filter(|sentence| sentence.places.contains(&place));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));

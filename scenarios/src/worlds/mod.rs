@@ -152,15 +152,16 @@ pub fn prepare_with_operator(
     _: (&str, Option<&str>),
 ) -> Result<PrepareOutcome, WorldSetupError> {
     Err(WorldSetupError(
-        "running an operator program requires Linux namespaces; use `--world kube` to test a \
-         deployed operator"
+        "running the operator as a local process requires Linux namespaces; use `--world kube` \
+         to test a deployed operator"
             .to_owned(),
     ))
 }
 
 #[cfg(not(target_os = "linux"))]
 fn prepare_process(_: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
-    Err(WorldSetupError("the world `process` requires Linux namespaces".to_owned()))
+    Err(WorldSetupError("`--world process` requires Linux namespaces; on this system, use `--world sim` or \
+         `--world kube`".to_owned()))
 }
 
 impl PreparedWorld {

@@ -30,7 +30,7 @@ pub(super) fn run(
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("serve", &surroundings.environment, false)?;
-    let failed = |error: io::Error| world_setup_error("start the world", error);
+    let failed = |error: io::Error| world_setup_error("set up the test environment", error);
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let sim = SimWorld::start(&simulation, options, Vec::new()).await.map_err(failed)?;

@@ -13,13 +13,13 @@ pub(super) fn enforce_shipped_roles(world: &World) -> Result<(), WorldSetupError
         let text = include_str!("../../../kind-config/operator/operator.yaml");
         run_with_fixed_entropy(|| serde_saphyr::from_multiple(text).map_err(|why| why.to_string()))
     });
-    let manifest = MANIFEST.as_ref().map_err(|why| world_setup_error("read the roles", why))?;
+    let manifest = MANIFEST.as_ref().map_err(|why| world_setup_error("parse the operator's RBAC roles", why))?;
     let enforced = world.enforce_operator_roles(manifest, LEASE_NAMESPACE);
-    enforced.map_err(|why| world_setup_error("install the roles", why))
+    enforced.map_err(|why| world_setup_error("install the operator's RBAC roles", why))
 }
 
 /// Describes a request that RBAC has denied. The run must fail even if the operator tolerates the error.
 pub(super) fn describe_denial(world: &World) -> Option<String> {
     let denial = world.with_api_server_state(|api| api.rbac_denials().first().cloned())?;
-    Some(format!("the roles in kind-config/operator lack a permission: {denial}"))
+    Some(format!("the RBAC roles in kind-config/operator lack a permission: {denial}"))
 }

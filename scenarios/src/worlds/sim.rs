@@ -37,7 +37,7 @@ pub fn run(
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));
         let world = SimWorld::start(&simulation, options, Vec::new()).await;
-        let world = world.map_err(|error| world_setup_error("start the world", error))?;
+        let world = world.map_err(|error| world_setup_error("start the simulation", error))?;
         if let Some(BugMechanism::Agents(interceptor)) = request.planted.map(|bug| bug.how) {
             world.set_agent_interceptor(interceptor());
         }

@@ -110,7 +110,8 @@ impl ThirdPartyOperator {
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => format!(
-                    "the operator has not requested any {}. Check that it uses $KUBECONFIG",
+                    "the operator has not requested any {} from the API server. Check that it \
+                     uses $KUBECONFIG",
                     kind.plural
                 ),
             };
@@ -140,7 +141,8 @@ fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetup
         return Ok(());
     }
     Err(WorldSetupError(format!(
-        "the adapter's `cluster` is {expected}, but its `install` defines only {}",
+        "the adapter's field `cluster` names kind {expected}, but its field `install` defines \
+         only {}",
         kinds.join(", ")
     )))
 }

@@ -27,8 +27,8 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     if let Some(entry) = find_invalid_cannot_entry(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
-            "{path}: the `cannot` entry `{entry}` is not the start of any scenario sentence; \
-             see `scenarios language`"
+            "{path}: `{entry}` in the adapter's `cannot` list is not the start of any scenario \
+             sentence; `scenarios language` lists the valid sentences"
         )));
     }
     Ok(Arc::new(adapter))

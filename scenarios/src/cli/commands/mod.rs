@@ -188,8 +188,8 @@ fn print_language_reference() {
          (the leader's zone) or `all members`. Each member gets its own fault."
     );
     println!(
-        "The seed chooses `any member`. Add `or any member` to a role, such as `the leader`, in \
-         case no member has that role."
+        "`any member` is chosen at random from the seed. Append `or any member` to a role, such \
+         as `the leader`, to fall back to a random member when none has that role."
     );
     println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
     println!(
@@ -197,7 +197,8 @@ fn print_language_reference() {
          {{YAML}} and VALUE may contain placeholders; see docs/harness/search.md."
     );
     println!(
-        "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded, ready."
+        "NTH is `next`, `2nd`, `3rd` and so on. CONDITION is available, progressing, degraded \
+         or ready."
     );
     let calls: Vec<&str> =
         chaos::targeting::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();

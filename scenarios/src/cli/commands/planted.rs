@@ -57,7 +57,7 @@ pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
             let page =
                 card::render_markdown(&scores, PLANTED_BUGS.len(), &score_card_command(options));
             fs::write(path, page).map_err(|why| {
-                failed_to_error(format!("write --card {}: {why}", path.display()))
+                failed_to_error(format!("write the --card file {}: {why}", path.display()))
             })?;
         }
     }
@@ -78,7 +78,7 @@ fn list_bugs() {
         println!("{:<width$}  {}", bug.name, bug.story);
     }
     println!("\nsee the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
-    println!("search for all bugs: scenarios planted --run");
+    println!("check that the tests detect every bug: scenarios planted --run");
 }
 
 fn score_card_command(options: &PlantedArgs) -> String {
@@ -97,7 +97,8 @@ fn selected_bugs(options: &PlantedArgs) -> Result<Vec<&'static PlantedBug>, Comm
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
     let selected = options.shard.take_own_items(named.map_err(bad_input)?);
     if selected.is_empty() {
-        eprintln!("shard {}/{} has no planted bugs", options.shard.index + 1, options.shard.of);
+        eprintln!("shard {}/{} has no planted bugs to test, because all the named bugs belong to \
+             other shards", options.shard.index + 1, options.shard.of);
     }
     Ok(selected)
 }

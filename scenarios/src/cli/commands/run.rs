@@ -115,8 +115,8 @@ fn plan_runs<'a>(
         let first = resolve_seed(options.seed, entry);
         let planted = resolve_planted_bug(options.planted, entry)?;
         if planted.is_some() && options.world != WorldKind::Sim {
-            let text = "error: planted bugs require `--world sim`: only the simulator can alter \
-                 the operator's calls";
+            let text = "error: planted bugs require `--world sim`, because only the simulator can \
+                 inject a bug by altering the operator's calls";
             return Err(CommandError::BadInput(text.to_owned()));
         }
         let seeds = first..=first.saturating_add(options.seeds - 1);
@@ -142,7 +142,8 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.etcd.is_some() && !process {
-        "--etcd (the etcd binary) requires `--world process`; otherwise use --etcd-version"
+        "--etcd (the etcd binary) requires `--world process`; with any other --world, use \
+         --etcd-version"
     } else if options.etcd_version.is_some() && process {
         "--etcd-version does not apply to `--world process`, which runs the binary given by --etcd"
     } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
@@ -151,11 +152,11 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     } else if options.page.is_some() && options.seeds > 1 {
         "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` accepts only one scenario and one seed: a seed does not determine \
-         real-time behaviour"
+        "`--world process` accepts only one scenario and one seed, because a seed cannot \
+         reproduce a run in real time"
     } else if kube && options.trace.is_some() {
-        "`--world kube` keeps no trace: the requests in a real cluster cannot be recorded; \
-         remove --trace"
+        "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
+         recorded; remove --trace"
     } else if !kube && options.any.adapter.is_none() && !options.kube.to_arguments().is_empty() {
         let args = options.kube.to_arguments();
         let or = if args[0] == "--operator" { " or --adapter" } else { "" };

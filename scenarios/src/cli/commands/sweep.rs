@@ -31,7 +31,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
     if !baseline.passed() {
         let why = baseline.reason.unwrap_or_default();
-        return Err(bad_input(format!("{} fails without any fault: {why}", entry.name)));
+        return Err(bad_input(format!("scenario {} fails without any fault: {why}", entry.name)));
     }
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
@@ -41,7 +41,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     if scheduled_faults.is_empty() {
         let took = format_seconds(took);
         return Err(bad_input(format!(
-            "{} ends after {took}, before the first fault would be injected: choose a \
+            "scenario {} ends after {took}, before the first fault would be injected: choose a \
              shorter --every",
             entry.name
         )));
@@ -114,7 +114,8 @@ fn faults_at_intervals(
     };
     if trigger != FaultTrigger::Now {
         return Err(bad_input(format!(
-            "the sweep chooses when to inject the fault: write `{fault}` without a trigger"
+            "the sweep chooses when to inject the fault, so --fault cannot include a time or \
+             condition; write only `{fault}`"
         )));
     }
     let every = every.duration().as_millis();

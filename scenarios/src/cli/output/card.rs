@@ -15,7 +15,7 @@ pub fn summarize_run(run: &ScoredRun) -> String {
         (None, false) => format!("{} s, but a fault was never injected", run.took_ms / 1000),
     };
     let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
-    failed.fold(end, |text, aspect| format!("{text}, fails on {}", aspect.name()))
+    failed.fold(end, |text, aspect| format!("{text}, fails the {} checks", aspect.name()))
 }
 
 fn labelled_run_problems(run: &ScoredRun) -> Vec<(&str, &String)> {

@@ -110,15 +110,16 @@ impl<'a> PassabilityChecker<'a> {
         };
         if !is_in_order {
             return Err(
-                "the check comes too early; first follow the status advice, then expect recovery, \
-                 then convergence",
+                "the check comes too early; the order must be `follow all advice`, `expect the \
+                 cluster recovers`, `expect the cluster converges`, then other checks",
             );
         }
         if !self.obstacles.is_empty() {
             return Err("a fault, a quota or an annotation still blocks the operator");
         }
         if INPUT_TABLE.validity(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0 {
-            return Err("the spec does not describe a running cluster");
+            return Err("the spec has size 0 or is not known to be valid, so the cluster cannot be \
+                 expected to run");
         }
         match oracle {
             Oracle::EditHasEffect(patch) => {

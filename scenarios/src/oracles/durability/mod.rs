@@ -50,7 +50,7 @@ impl RecoveryRequestKind {
         match self {
             Self::QuorumRecovery => "the quorum recovery",
             Self::Restore => "the in-place restore",
-            Self::NewCluster => "the new cluster's",
+            Self::NewCluster => "creating a new cluster with",
             Self::ReuseVolumes => "reusing the volumes of cluster",
         }
     }
@@ -207,7 +207,7 @@ impl RecoveryRequests {
             (Some((request, MinSurvivingRevision { revision, because })), _) => {
                 let RecoveryRequest { kind, value, .. } = request;
                 let evidence =
-                    format!("{because} {revision}, but after {} `{}`, {lost}", kind.name(), value);
+                    format!("{lost} after {} `{}`, although {because} {revision}", kind.name(), value);
                 (KEEPS_SAVED_WRITES_INVARIANT, evidence)
             }
             (None, Some((request, since))) => (
@@ -220,7 +220,7 @@ impl RecoveryRequests {
             ),
             (None, None) => (
                 NO_UNREQUESTED_LOSS_INVARIANT,
-                format!("{lost}, and the user had requested no recovery"),
+                format!("{lost}, although the user had requested no recovery"),
             ),
         };
         Some(Violation { invariant, at: loss.at, evidence })

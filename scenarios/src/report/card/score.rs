@@ -89,7 +89,7 @@ impl ScoreCard {
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let gap = format!("; longest gap in writes {gap}");
-        let overcount = format!("; ready members overcounted for up to {false_for:.1} s");
+        let overcount = format!("; reported too many ready members for up to {false_for:.1} s");
         let bad_manners = "left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
@@ -119,7 +119,8 @@ impl ScoreCard {
         let count = |seen: &[bool]| scenarios.values().filter(|it| it.iter().eq(seen)).count();
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
         let all = scenarios.len();
-        format!("{always} of {all} scenarios always, {sometimes} sometimes, {never} never")
+        format!("{always} of {all} scenarios always converged, {sometimes} sometimes, {never} \
+             never")
     }
 }
 
@@ -166,7 +167,7 @@ mod tests {
             scored_run("e", &json!({"reason": "the run was stuck"})),
         ];
         let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
-        assert_eq!(lines["convergence"], "1 of 3 scenarios always, 1 sometimes, 1 never");
+        assert_eq!(lines["convergence"], "1 of 3 scenarios always converged, 1 sometimes, 1 never");
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));
         assert_eq!(lines["inconclusive"], "2 of the runs");

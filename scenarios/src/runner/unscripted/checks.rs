@@ -122,7 +122,7 @@ impl ScenarioRun<'_> {
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
-                (false, _) => Waiting("the members agree, but clients are not served".to_owned()),
+                (false, _) => Waiting("client requests fail, although the members agree on the membership".to_owned()),
             })
         })
         .await
@@ -157,7 +157,8 @@ impl ScenarioRun<'_> {
             _ => false,
         };
         if is_rejected {
-            let why = format!("the operator refused to restore, join or reuse volumes ({reason})");
+            let why = format!("the operator refused to restore a backup, join an external cluster or reuse \
+                 old volumes (reason {reason})");
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
@@ -165,7 +166,8 @@ impl ScenarioRun<'_> {
             && has_external_copy
             && advice::mentions_manual_step(resource, "stop the external members")
         {
-            let why = "the status asks for manual steps on external members";
+            let why = "the status asks the user to stop the external members by hand, which this test \
+                 does not do";
             return Some(DeadEnd(why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
@@ -215,8 +217,8 @@ impl ScenarioRun<'_> {
                 (Some((reason, _)), _) => DeadEnd(format!("the spec is rejected ({reason})")),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
-                    "the version change needs a backup, and the simulator does not provide the \
-                     configured store"
+                    "the etcd version change needs a backup first, but the backup store in the \
+                     spec does not exist in the simulator"
                         .to_owned(),
                 ),
                 (None, Err(missing)) if is_ready => {
@@ -230,7 +232,8 @@ impl ScenarioRun<'_> {
 
     async fn check_backup_succeeds(&mut self, expectation: &Expectation) -> StepResult {
         if !INPUT_TABLE.has_reachable_store(&self.oracles.object["spec"]) {
-            let why = "the spec has no backup store that the simulator provides";
+            let why = "spec.backup.store is not set, or names a store that does not exist in the \
+                 simulator";
             self.record_skipped_line(expectation, why);
             return Ok(());
         }
@@ -305,7 +308,8 @@ impl ScenarioRun<'_> {
             let edited = run.read_settings(&edited).await?;
             let new = run.read_settings(&new).await?;
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
-                Waiting(format!("{path} is {edited} after the edits, but {new} in a new cluster"))
+                Waiting(format!("{path} is {edited} in the edited cluster, but {new} in a new cluster with \
+                     the same spec"))
             }))
         })
         .await

@@ -143,7 +143,7 @@ impl ScenarioRun<'_> {
     /// Returns `None` after a quorum recovery: etcd then reuses revision numbers, so they no longer identify writes.
     fn min_revision_from_user_target(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
-        Some(MinSurvivingRevision { revision, because: "the user asked for revision" })
+        Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })
     }
 
     /// Returns the revision that must survive if a new cluster reuses the volumes of cluster `uid`. This is the

@@ -99,8 +99,8 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
 
 pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     words: "record a restore target",
-    meaning: "the user records a restore target: the current revision and every key with its value, \
-         versions and lease",
+    meaning: "the user records the current revision as the target of a later point-in-time recovery, \
+         and saves every key for comparison",
     tell: |state, _| {
         state.require_cluster()?;
         let why = "continuous backup is not enabled: add `enable continuous backup every 5s` first";
@@ -129,8 +129,8 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
 
 pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     words: "create the cluster from its continuous backup",
-    meaning: "the user recreates the cluster from the latest write in the backup store, with the \
-         spec in the scenario header",
+    meaning: "the user recreates the cluster from its continuous backup, up to the last archived \
+         write, using the spec in the scenario header",
     tell: |state, _| {
         state.require_no_cluster()?;
         state.require_restore_target()?;
@@ -185,7 +185,8 @@ pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
 
 pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
     words: "delete the filler data",
-    meaning: "clients delete and compact the filler data; the database file keeps its size",
+    meaning: "clients delete the data written by `fill the database`, and compact etcd; the database \
+         file keeps its size",
     act: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
     ..ACTION_DEFAULTS
 };

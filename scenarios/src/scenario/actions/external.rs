@@ -23,8 +23,8 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. A ResourceQuota makes \
-        pods need a memory limit; a LimitRange makes volumes need 5 GiB",
+    meaning: "the user creates an object that the operator does not own. If it is a ResourceQuota, \
+         pods must set a memory limit. If it is a LimitRange, PVCs must request at least 5 GiB",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
             let why = format!("a {own} already exists at this point");
@@ -39,7 +39,7 @@ pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
 
 pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "delete the <kind> named <name>",
-    meaning: "the user deletes this user-owned object",
+    meaning: "the user deletes an object that was created with `a KIND named NAME exists`",
     tell: |state, it| {
         let found = state.own.iter().position(|own| it.user_object().as_ref() == Some(own));
         let own = it.user_object().map_or_else(String::new, |own| own.to_string());
@@ -188,7 +188,8 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
         let why =
-            "there are no external members to remove at this point: the cluster has not joined any";
+            "there are no external members to remove at this point: the cluster has not joined \
+             an external etcd cluster";
         require_or_error(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
         // The members restart once the external cluster's peer CA has been rotated out.

@@ -28,7 +28,8 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     words: "create the cluster with <yaml>",
-    meaning: "the user creates the cluster in the scenario header, with this YAML merged into its spec",
+    meaning: "the user creates the cluster that the scenario header declares, with this YAML merged \
+         into its spec",
     tell: |state, it| {
         state.create_cluster()?;
         state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
@@ -97,7 +98,8 @@ pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
 
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
-    meaning: "the user sends this manifest of any kind to the API server, as `kubectl apply --server-side --force-conflicts` does",
+    meaning: "the user applies this manifest, which can be any Kubernetes object, as `kubectl apply \
+         --server-side --force-conflicts` does",
     tell: validate_and_track_manifest,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
@@ -130,7 +132,8 @@ const ADVICE_ACTION_DEFAULTS: ActionDefinition =
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
-    meaning: "from now on the user runs each command that a condition recommends, after this delay",
+    meaning: "from now on, whenever a status condition recommends a command, the user runs it after \
+         this delay",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
@@ -152,14 +155,16 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
 
 pub(crate) static IGNORE_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
-    meaning: "from now on the user runs no recommended commands (the default)",
+    meaning: "from now on the user ignores the commands that status conditions recommend (the \
+         default)",
     act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.set_policy(None))),
     ..ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
     words: "rerun the last advised command",
-    meaning: "the user repeats the last recommended command, even if no condition recommends it any more",
+    meaning: "the user repeats the last command that a status condition recommended, even if it is \
+         no longer recommended",
     act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.repeat_last_command())),
     ..ADVICE_ACTION_DEFAULTS
 };

@@ -16,38 +16,39 @@ const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
 
 pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition {
     words: "create broken neighbours",
-    meaning: "another namespace gets three EtcdClusters: one with an invalid spec, one with a \
-        reference named `?watch=true`, and one with a maintenance window on 31 June",
+    meaning: "creates three EtcdClusters in another namespace: one with an invalid spec, one with a \
+         reference named `?watch=true`, and one with a maintenance window on 31 June",
     act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
 static CREATE_LARGE_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a huge spec",
-    meaning: "another namespace gets an EtcdCluster whose spec has 1 MB",
+    meaning: "creates an EtcdCluster with a 1 MB spec in another namespace",
     act: |user, cluster, _| Box::pin(user.create_large_neighbour(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
 pub(crate) static CREATE_DEEP_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a deeply nested spec",
-    meaning: "another namespace gets an EtcdCluster whose spec is nested 125 levels deep",
+    meaning: "creates an EtcdCluster in another namespace, with a spec that is nested 125 levels \
+         deep",
     act: |user, cluster, _| Box::pin(user.create_deep_neighbour(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
 pub(crate) static CREATE_HANGING_NEIGHBOURS: ActionDefinition = ActionDefinition {
     words: "create a hanging neighbour <times> times",
-    meaning: "another namespace gets this many EtcdClusters, which join an endpoint that accepts \
-        connections and never answers",
+    meaning: "creates this many EtcdClusters in another namespace; each tries to join an etcd \
+         endpoint that accepts connections but never answers",
     act: |user, cluster, it| Box::pin(user.create_hanging_neighbours(cluster, it.number())),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
 pub(crate) static CREATE_JOINING_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour that joins the cluster",
-    meaning: "another namespace gets an EtcdCluster that tries to join the scenario's cluster \
-        without its consent",
+    meaning: "creates an EtcdCluster in another namespace, which tries to join the cluster under \
+         test without permission",
     act: |user, cluster, _| Box::pin(user.create_joining_neighbour(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };

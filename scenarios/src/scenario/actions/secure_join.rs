@@ -22,7 +22,7 @@ fn require_external_tls(state: &ScenarioState) -> Result<(), String> {
 pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition {
     words: "start an external etcd cluster with TLS of size <size>",
     meaning: "the user runs an external etcd cluster in which one CA signs server, peer and client \
-         certificates. A cluster that joins it gets a Secret with that CA's key",
+         certificates. An EtcdCluster that joins this cluster gets a Secret with that CA's key",
     tell: |state, it| {
         state.has_external_tls = true;
         (RUN_EXTERNAL_CLUSTER.tell)(state, it)
@@ -34,8 +34,8 @@ pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition 
 
 pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition {
     words: "protect the external cluster with a password",
-    meaning: "the user enables etcd authentication, and clients log in as `root`. A cluster that \
-         joins gets a Secret with the password",
+    meaning: "the user enables etcd authentication, and clients log in as `root`. An EtcdCluster \
+         that joins gets a Secret with the password",
     tell: |state, _| {
         state.require_no_cluster()?;
         let first = RUN_EXTERNAL_CLUSTER.words;
@@ -56,8 +56,8 @@ pub(crate) static WITHHOLD_PEER_CA_KEY: ActionDefinition = ActionDefinition {
 
 pub(crate) static TRUST_CLUSTER_PEER_CA: ActionDefinition = ActionDefinition {
     words: "make the external members trust the cluster's peer CA",
-    meaning: "the user adds that CA to the external members' trusted CAs, and restarts them one at \
-         a time",
+    meaning: "the user adds the EtcdCluster's peer CA to the external members' trusted CAs, and \
+         restarts them one at a time",
     tell: |state, _| {
         state.require_cluster()?;
         require_external_tls(state)

@@ -78,8 +78,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect a drill passes within <duration>",
-        "the status reports one more successful drill (restore test); allow for the schedule \
-         interval plus a minute",
+        "the status reports one more successful drill (restore test); set DURATION to at least \
+         the drill interval plus one minute",
         |values| only_duration_argument(values).map(|within| Expectation::Drilled { within }),
     ),
     expectation_with_args(
@@ -104,7 +104,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect at most <count> failed requests|request",
-        "in this step, no more reads, writes and connection attempts of clients failed than this",
+        "at most this many client requests (reads, writes and connection attempts) failed \
+         during this step",
         |values| {
             let [Number(most)] = values else { return None };
             Some(Expectation::FailedRequests { most: *most })
@@ -123,7 +124,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect a new backup succeeds within <duration>",
-        "a new EtcdBackup completes; skipped if the spec names no simulated backup store",
+        "a new EtcdBackup completes; skipped unless the spec names a backup store that exists \
+         in the simulator",
         |values| build_oracle_expectation(Oracle::BackupSucceeds, values),
     ),
     expectation_with_args(
@@ -159,8 +161,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect the restore target is readable",
-        "every key recorded by `record a restore target` exists, with the recorded value or a later \
-         client write",
+        "every key recorded by `record a restore target` exists, with the recorded value or one \
+         that a client wrote later",
         Expectation::MomentReadable,
     ),
     expectation_without_args(

@@ -36,19 +36,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "inject the bug <name>",
-        "runs the operator with this planted bug; see `scenarios planted`",
+        "injects this deliberate bug into the operator; `scenarios planted` lists the names",
         |values| only_text_argument(values).map(Statement::Planted),
     ),
     header_line_with_args(
         "known to fail : <title>",
-        "marks the scenario as expected to fail; the text says where the bug is tracked. A failing \
-         run is only reported, and a passing run fails",
+        "marks the scenario as expected to fail; the text says where the bug is tracked. A \
+         failure is then tolerated, and an unexpected pass counts as an error",
         |values| only_text_argument(values).map(Statement::Known),
     ),
     header_line_without_args(
         "unscripted",
-        "allows actions in any order and skips impossible ones; every lost write and rejected spec \
-         must have a valid cause",
+        "allows actions in any order, and skips those that are impossible. The run fails if the \
+         operator rejects a valid spec, or if writes are lost without the user's request",
         Statement::Unscripted,
     ),
     header_line_without_args(
@@ -58,8 +58,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "the quota follows the volumes",
-        "the database quota follows the volume size, starting at 256 MiB; without this line it \
-         is fixed",
+        "etcd's database quota starts at 256 MiB and grows with the volume size; without this \
+         line the quota is fixed",
         Statement::QuotaFollows,
     ),
     header_line_without_args(
@@ -89,7 +89,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "there are <nodes> worker nodes",
-        "from 2 to 9; 3 by default",
+        "sets the number of worker nodes, from 2 to 9 (default 3)",
         |values| number_setting(values, EnvironmentSetting::Nodes),
     ),
     header_line_without_args(
@@ -99,17 +99,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "clock skew is up to <duration>",
-        "some clocks run ahead and some behind; kubelets use these clocks for the timestamps in pod status",
+        "some node clocks run ahead and some behind; kubelets use these clocks for the \
+         timestamps in pod status",
         |values| span_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(
         "Kubernetes is <factor> times slower",
-        "controllers, the scheduler and kubelets react later; by default a pod starts in about a second",
+        "controllers, the scheduler and kubelets take this many times longer to react; by \
+         default a pod starts in about a second",
         |values| number_setting(values, EnvironmentSetting::KubernetesSlowdown),
     ),
     header_line_with_args(
         "DNS answers are cached for <duration>",
-        "also caches NXDOMAIN answers; by default nothing is cached",
+        "caches DNS answers, including NXDOMAIN, for this long; by default nothing is cached",
         |values| span_setting(values, EnvironmentSetting::DnsCache),
     ),
     header_line_with_args(
@@ -119,12 +121,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
-        "time to upload or download a snapshot; a manifest or log file takes 1% of this time",
+        "sets the time to upload or download a snapshot; a backup's manifest or log file takes \
+         1% of this time",
         |values| span_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(
         "two operators share a Lease",
-        "one replica is the leader and one is on standby; a fault that kills or pauses the operator hits the leader",
+        "runs two operator replicas with leader election; a fault that kills or pauses the \
+         operator hits the leader",
         Statement::Environment(EnvironmentSetting::TwoOperators),
     ),
 ];

@@ -59,7 +59,7 @@ pub fn run(
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| world_setup_error("start the world", error))?;
+    let runtime = runtime.map_err(|error| world_setup_error("set up the test environment", error))?;
     let result = runtime.block_on(run_with_cleanup(options, commands, request, events));
     // Do not wait for watches that are stuck on an unresponsive API server.
     runtime.shutdown_background();
@@ -176,13 +176,13 @@ async fn run_scenario(
 fn describe_sampling_results(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     let mode = match world.dialer.access_mode() {
-        Some(PodAccessMode::Direct) => "directly by IP address",
-        Some(PodAccessMode::Forward) => "through kubectl port-forward",
-        None => "at no time",
+        Some(PodAccessMode::Direct) => "pods were reached directly by IP address",
+        Some(PodAccessMode::Forward) => "pods were reached through kubectl port-forward",
+        None => "no pod was reached",
     };
     format!(
-        "read the EtcdCluster status {} times ({} unanswered). READY was higher than the number of \
-         running pods for at most {} ms; pods were reached {mode}",
+        "read the EtcdCluster status {} times ({} unanswered). Its READY count exceeded the \
+         number of running pods for at most {} ms; {mode}",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

@@ -16,8 +16,8 @@ pub enum SandboxError {
     },
     /// The process already has other threads.
     #[error(
-        "failed to create namespaces: this process already has threads; enter the sandbox at \
-         the start of main"
+        "failed to create namespaces: this process already has threads. This is a bug in the \
+         program, which must enter the sandbox at the start of `main`"
     )]
     TooLate,
     /// The command could not be re-executed inside the namespaces.
@@ -54,8 +54,8 @@ const USER_NAMESPACE_SYSCTLS: [(&str, &str, &str); 3] = [
 
 fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
-        "\nreal processes need a private network namespace, and this user is not allowed to \
-         create one",
+        "\nrunning etcd or the operator as a real process needs a private network namespace, \
+         but this user is not allowed to create one",
     );
     let mut found = false;
     for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {

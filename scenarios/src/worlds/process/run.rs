@@ -44,7 +44,7 @@ pub fn run(
         let what = format!("--world process does not support `{MESH_SENTENCE}`");
         return Err(WorldSetupError(what));
     }
-    let failed = |error: io::Error| world_setup_error("start the world", error);
+    let failed = |error: io::Error| world_setup_error("set up the test environment", error);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     runtime.block_on(async {
@@ -82,6 +82,7 @@ async fn start_world(
     };
     let world = World::start(options, platform, runtime).await?;
     let faults =
-        faults.ok_or_else(|| io::Error::other("the world did not create a container runtime"))?;
+        faults.ok_or_else(|| io::Error::other("the simulated Kubernetes cluster did not create a container \
+             runtime"))?;
     Ok((world, faults))
 }

@@ -155,7 +155,7 @@ impl<'a> Campaign<'a> {
         if passed && result.is_remembered {
             let file = failure::scenario_path(&self.options.out, result.attempt.seed);
             self.progress.clear();
-            eprintln!("{}: failed in an earlier campaign, but passes now", file.display());
+            eprintln!("{}: failed in an earlier fuzzing run, but passes now", file.display());
             return Ok(true);
         }
         self.tally.add_run(&result.attempt);

@@ -43,7 +43,8 @@ impl Campaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file}: marked `known to fail`, but the verdict is {verdict}; ignoring the mark"
+                "{file}: marked `known to fail`, but the verdict is {verdict}, so this file \
+                 does not count as a known failure"
             );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {

@@ -62,7 +62,7 @@ fn fuzz_options_for_merge(
 ) -> Result<FuzzArgs, CommandError> {
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
-        return Err(bad_input("the result file does not come from a fuzzing campaign"));
+        return Err(bad_input("the result file was not written by `scenarios fuzz` or `scenarios ci`"));
     };
     Ok(FuzzArgs {
         out: merge.out.join("found"),

@@ -31,10 +31,11 @@ impl FailureEntry {
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
             let FuzzFailure { tried, faults, .. } = found;
-            details.push(format!("shrunk to {faults} faults in {tried} attempts"));
+            details.push(format!("scenario shrunk to {faults} faults in {tried} attempts"));
         }
         if found.shrink_skipped {
-            let note = "not shrunk: --shrink-total was used up; run `scenarios shrink` on the file";
+            let note = "not shrunk: --shrink-total was used up; to minimize the saved scenario, run \
+                 `scenarios shrink` on it";
             details.push(note.to_owned());
         }
         Self {
@@ -126,7 +127,7 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
     let mut line =
         format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
-        line.push_str(&format!("; {} more were due after their run had failed", faults.not_due));
+        line.push_str(&format!("; {} more are not counted, because their run failed before they were due", faults.not_due));
     }
     [COVERAGE_INTRODUCTION.to_owned()].into_iter().chain(sections).chain([line]).collect()
 }
@@ -149,8 +150,8 @@ impl CampaignResult<'_> {
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();
         if self.options.require_coverage && missing > 0 {
             problems.push(format!(
-                "--require-coverage: {missing} of the planner's rules, actions and waiting reasons \
-                 were never reached; run more seeds, or extend the generator"
+                "--require-coverage: {missing} of the planner's rules, actions and waiting \
+                 reasons were never reached; run more seeds, or extend the scenario generator"
             ));
         }
         problems

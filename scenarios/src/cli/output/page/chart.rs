@@ -123,7 +123,7 @@ impl ChartBuilder<'_> {
                 }
                 Some(margin) => {
                     let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
-                    (height, "#7fb98d", format!("quorum survives {margin} more failures"))
+                    (height, "#7fb98d", format!("quorum survives {margin} more member failures"))
                 }
             };
             let above = margin.is_some_and(|margin| margin >= 0);
