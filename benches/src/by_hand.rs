@@ -47,7 +47,7 @@ pub struct ByHandOptions {
 /// Fails if `rounds` is 0, the cluster is unreachable, or the operator or the script does not finish.
 pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>> {
     if options.rounds == 0 {
-        return Err("compare: --rounds must be at least 1".into());
+        return Err("start the comparison: --rounds must be at least 1".into());
     }
     let scenario = scaling_scenario(options.etcd_version)?;
     let prepared = worlds::prepare_world(WorldKind::Kube, None, &options.kube)
@@ -95,7 +95,7 @@ fn time_scaling_by_operator(
     })?;
     match result.outcome.reason {
         Some(reason) => Err(reason.into()),
-        None => seconds.first_chunk().copied().ok_or_else(|| "the run ended early".into()),
+        None => seconds.first_chunk().copied().ok_or_else(|| "the scenario ended before every scaling step was timed".into()),
     }
 }
 
@@ -120,7 +120,8 @@ fn time_scaling_by_script(
     let count = SCALING_STEP_SIZES.len();
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
-        format!("expected {} timings, but the script printed {text:?} ({})", count, output.status)
+        format!("the script must succeed and print {} timings, one per scaling step, but it printed \
+             {text:?} ({})", count, output.status)
             .into()
     })
 }

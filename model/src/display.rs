@@ -66,7 +66,7 @@ impl World {
                 File::Earlier => "configured for a removed member",
             },
             match (seen.record.member_ref, seen.record.volume) {
-                (RecordedMember::Present, Volume::Other) => "listed in status with another volume",
+                (RecordedMember::Present, Volume::Other) => "status records a different PVC",
                 (RecordedMember::Present, _) => "listed in status",
                 (RecordedMember::Earlier, _) => "status still lists a removed member",
                 (RecordedMember::Nobody, _) => "",

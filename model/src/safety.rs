@@ -28,13 +28,14 @@ pub enum BrokenRule {
     #[error("the operator removes voter {0}, but the spec does not ask for fewer voters")]
     RemovedUnasked(u8),
     /// The operator removes a member because it supposedly lost its data, but the data is intact.
-    #[error("the operator removes member {0} for data loss, but its data is intact")]
+    #[error("the operator removes member {0} as if it had lost its data, but the data is intact")]
     RemovedWithData(u8),
     /// A learner is added beyond etcd's limit.
     #[error("the operator adds a learner beyond etcd's limit of {0}")]
     TooManyLearners(usize),
     /// A member is added beyond the desired size.
-    #[error("the operator adds a member to the existing {0}, but the spec does not ask for more")]
+    #[error("the operator adds a member to a cluster that already has {0} members, but the spec does \
+         not ask for more")]
     AddedBeyond(usize),
     /// A learner that is not running is promoted.
     #[error("the operator promotes learner {0}, which is not running")]
@@ -43,7 +44,7 @@ pub enum BrokenRule {
     #[error("the operator restarts running member {0} while another voter is down")]
     RestartBesideSick(u8),
     /// A rollout restarts a voter while a learner is joining.
-    #[error("the operator restarts running member {0} for a spec edit while a learner is joining")]
+    #[error("the operator restarts running member {0} to apply a spec edit while a learner is joining")]
     RestartBesideLearner(u8),
     /// A volume with a current member's data is deleted.
     #[error("the operator deletes the volume that holds the data of member {0}")]

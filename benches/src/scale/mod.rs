@@ -64,9 +64,10 @@ pub enum ScaleError {
     Io(#[from] io::Error),
     #[error("run the benchmark: the operator exited with {0}")]
     OperatorExited(ExitStatus),
-    #[error("bring the clusters to rest: {0}")]
+    #[error("reach a steady state with all clusters ready: {0}")]
     NotAtRest(String),
-    #[error("measure spec edits: the operator wrote nothing for {0} edited clusters")]
+    #[error("measure spec edits: the operator did not respond to the edits of {0} clusters with any \
+         API write")]
     UnansweredEdits(usize),
 }
 
@@ -135,7 +136,7 @@ impl Run {
             let queued = self.operator.metric("etcd_operator_queue_depth").await?;
             let (is_ready, summary) = self.readiness();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
-            let summary = format!("{summary}, {queued:.0} queued, last write {quiet:.0?} ago");
+            let summary = format!("{summary}, work queue depth {queued:.0}, last API write {quiet:.0?} ago");
             let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
             eprintln!(
                 "{:.0?}: {summary}; operator: {cpu:.0?} of CPU, {mib:.0} MiB",
@@ -151,7 +152,7 @@ impl Run {
     }
 
     async fn measure_rest(&mut self, rest: Duration) -> Result<(), ScaleError> {
-        eprintln!("resting for {rest:?}");
+        eprintln!("measuring the idle operator for {rest:?}");
         let requests_before = self.operator.metric(REQUESTS_METRIC).await?;
         self.world.lock().requests.clear();
         let (start, cpu_before) = (Instant::now(), self.operator.cpu_time()?);
@@ -161,7 +162,7 @@ impl Run {
             (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
         let requests = self.operator.metric(REQUESTS_METRIC).await? - requests_before;
         if let (false, summary) = self.readiness() {
-            return Err(ScaleError::NotAtRest(format!("after the rest period, {summary}")));
+            return Err(ScaleError::NotAtRest(format!("after the idle period, {summary}")));
         }
         let (clusters, cores) = (f64::from(self.clusters), cpu.div_duration_f64(elapsed));
         let (resident, peak) =
@@ -178,7 +179,7 @@ impl Run {
     }
 
     async fn measure_edits_during_outage(&mut self) -> Result<(), ScaleError> {
-        eprintln!("editing {EDITS} specs while a tenth of the clusters hang");
+        eprintln!("editing {EDITS} specs while etcd is unresponsive in 10% of the clusters");
         let healthy: Vec<_> =
             (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_in_outage()).collect();
         workloads::start_outage(&mut self.world.lock(), self.clusters);
@@ -205,7 +206,8 @@ impl Run {
         let [p50, p99, max] =
             [50, 99, 100].map(|percent| latencies[(EDITS * percent).div_ceil(100) - 1]);
         let (_, summary) = self.readiness();
-        println!("  with a tenth hanging, from a spec edit to the first write ({EDITS} edits):");
+        println!("  time from a spec edit to the operator's first write, with 10% of the clusters \
+             unresponsive ({EDITS} edits):");
         println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} over 1 s");
         println!("    peak memory {:.0} MiB; {summary}", self.operator.memory_mib("VmHWM:")?);
         Ok(())
@@ -236,5 +238,5 @@ fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clust
         "    {leases:.0} for the Lease, {watches:.0} watch renewals, {others:.0} others ({:.3} per cluster)",
         others / clusters
     );
-    eprintln!("requests during the rest period: {by_kind:?}");
+    eprintln!("API requests during the idle period: {by_kind:?}");
 }

@@ -85,7 +85,7 @@ impl OperatorProcess {
     /// Returns `VmRSS:` or `VmHWM:` in MiB.
     pub(super) fn memory_mib(&self, line: &str) -> io::Result<f64> {
         let mib = memory_mib(&self.child.0.id().to_string(), line);
-        mib.ok_or_else(|| io::Error::other(format!("the operator's process status lacks {line}")))
+        mib.ok_or_else(|| io::Error::other(format!("/proc/PID/status of the operator has no `{line}` line")))
     }
 
     /// Returns the sum of all series of a metric.

@@ -30,7 +30,7 @@ impl Adapter {
                 all.extend(read_crds(&path).map_err(|why| AdapterError::Wrong { path, why })?);
             }
             if all.len() == before {
-                let why = "it contains no CustomResourceDefinition".to_owned();
+                let why = "the file or directory contains no CustomResourceDefinition".to_owned();
                 return Err(AdapterError::Wrong { path, why });
             }
         }

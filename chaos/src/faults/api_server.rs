@@ -34,7 +34,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "stop the API server for <duration>",
         older_words: Some("take the API server away for <duration>"),
-        cause: "an upgrade of the control plane with a single API server",
+        cause: "an upgrade of a control plane that has only one API server",
         begin: |it| it.world.stop_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -54,7 +54,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "slow down the API server by <delay> for <duration>",
-        cause: "an overloaded control plane: responses to the operator arrive late by this delay",
+        cause: "an overloaded control plane: each response to the operator is late by the given \
+                delay",
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
@@ -144,8 +145,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "apply an older CRD for <duration>",
-        cause: "a Helm rollback or a stale CRD in git: the API server prunes newer fields, and the \
-             user reapplies them when the fault ends",
+        cause: "a Helm rollback or a stale CRD in git. The API server drops the fields that the \
+                older CRD lacks, and the user reapplies them after the fault",
         odds: 0.15,
         is_drawn: false,
         damage: Some(DamageKind::Schema),

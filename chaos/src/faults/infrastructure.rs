@@ -54,7 +54,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "let GitOps prune untracked objects for <duration>",
         older_words: Some("let a tool prune what is not in git for <duration>"),
-        cause: "Argo CD with `prune` and `selfHeal`, which tracks its resources by a label",
+        cause: "Argo CD with `prune` and `selfHeal` deletes objects that have its tracking label \
+                but are not in git",
         is_expensive: true,
         begin: |it| ready_future(pruning::start_gitops_pruning(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
@@ -62,7 +63,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
     FaultDefinition {
         words: "multiply the traffic by <factor> for <duration>",
-        cause: "a batch job, or all clients reconnecting together",
+        cause: "a load spike from a batch job, or from all clients reconnecting at once",
         is_expensive: true,
         is_drawn: false,
         ..INFRASTRUCTURE_FAULT_DEFAULTS

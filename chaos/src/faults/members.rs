@@ -43,7 +43,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "partition <member> from <peer> for <duration>",
         older_words: Some("cut the link between <member> and <peer> for <duration>"),
-        cause: "a partial network partition: all other members still reach both",
+        cause: "a partial network partition: two members cannot reach each other, but all other \
+                members reach both",
         is_drawn: false,
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_DEFINITION
@@ -66,7 +67,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The member exits as soon as it has to write.
     FaultDefinition {
         words: "fill the disk of <member> for <duration>",
-        cause: "a database that is never compacted, or logs on the same disk",
+        cause: "the disk fills up with log files, or with a database that is never compacted",
         begin: |it| {
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
             ready_future(alter_disks_during_fault(it, fill, free))

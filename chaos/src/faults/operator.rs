@@ -25,13 +25,13 @@ const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill the operator",
-        cause: "a crash, an upgrade, an eviction",
+        cause: "the operator's pod crashes, is upgraded or is evicted",
         begin: |it| it.world.kill_operator(),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the operator for <duration>",
-        cause: "a lost node, or a Deployment scaled to zero",
+        cause: "the operator's node fails, or its Deployment is scaled to zero",
         begin: |it| it.world.stop_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
@@ -43,7 +43,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "run two operators for <duration>",
-        cause: "a Lease that expired while its holder was paused, or two installations",
+        cause: "the operator is installed twice, or a paused leader resumes after another \
+                replica has taken its Lease",
         begin: |it| ready_future(run_second_operator(it, None)),
         ..OPERATOR_FAULT_DEFAULTS
     },

@@ -44,8 +44,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "delete the PVC of <member>",
         older_words: Some("delete the volume claim of <member>"),
-        cause: "`kubectl delete pvc` on a PVC that is in use: the deletion hangs with no visible \
-             effect",
+        cause: "`kubectl delete pvc` on a PVC that is in use: the PVC stays in Terminating while \
+                the pod keeps running",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(async move { delete_claims(it).await.map(drop) }),
@@ -70,7 +70,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "wipe the data of <member>",
         older_words: Some("lose the data of <member>"),
-        cause: "a local disk that comes back empty",
+        cause: "a local disk that is empty after a restart",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),
         ..DEFAULT_DEFINITION

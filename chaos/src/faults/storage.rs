@@ -22,8 +22,8 @@ const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
-        cause: "a restore from a volume snapshot; applies only if a majority of the voters also \
-             has the member's Raft log",
+        cause: "a volume is restored from an older snapshot. The fault is injected only if a \
+                majority of the voters would still have the member's Raft log entries",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,
@@ -43,7 +43,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "delay an object in the backup store for <duration>",
         older_words: Some("delay an object in the store of backups for <duration>"),
-        cause: "unordered bucket replication: one object is missing, and appears later",
+        cause: "a bucket is replicated out of order, so one backup file is missing for a while",
         begin: |it| ready_future(hide_backup_object_temporarily(it)),
         ..BACKUP_OBJECT_FAULT_DEFAULTS
     },

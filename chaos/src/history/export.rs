@@ -33,7 +33,7 @@ impl HistoryHeader {
 pub enum HistoryImportError {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("line {0} is neither a header nor an operation: {1}")]
+    #[error("line {0} is neither a header nor an operation record: {1}")]
     Malformed(usize, #[source] serde_json::Error),
     /// The input starts with an operation instead of a header line.
     #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]

@@ -27,11 +27,11 @@ pub fn check(history: &History) -> Vec<Violation> {
         let seen = read.found.as_ref().map(|(_, revision)| *revision);
         if seen.is_none_or(|seen| seen < *revision) {
             let instead = read.found.as_ref().map_or("nothing".to_owned(), |(value, revision)| {
-                format!("`{value}` of revision {revision}")
+                format!("`{value}` (written at revision {revision})")
             });
             let evidence = format!(
-                "a read of {} at revision {} returned {instead}, although `{value}` was \
-                 acknowledged at revision {revision}",
+                "a read of key {} at revision {} returned {instead}, although the write of \
+                 `{value}` was acknowledged at revision {revision}",
                 read.key, read.revision
             );
             violations.push(Violation { invariant: RULE_NAME, at: read.ended, evidence });

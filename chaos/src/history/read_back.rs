@@ -31,7 +31,7 @@ pub struct ReadBackReport {
 
 /// A write could not be read back before the timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("failed to read back {key} at revision {revision}: {why}")]
+#[error("failed to read back key {key} at revision {revision}: {why}")]
 pub struct ReadBackError {
     key: String,
     revision: i64,
@@ -118,8 +118,8 @@ fn lost_write_violation(put: &RecordedPut, revision: i64, found: Option<&KeyValu
     let instead =
         value.map_or("nothing".to_owned(), |value| format!("`{}`", String::from_utf8_lossy(value)));
     let evidence = format!(
-        "`{}` was acknowledged for {} at revision {revision}, but reading it back returned \
-         {instead}",
+        "etcd acknowledged the write of `{}` to key {} at revision {revision}, but reading it \
+         back returned {instead}",
         put.value, put.key
     );
     Violation { invariant: RULE_NAME, at: put.ended, evidence }

@@ -18,7 +18,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     let first = back.min_by_key(|(ended, _, _)| *ended);
     let Some((at, key, revision)) = first else { return Vec::new() };
     let evidence = format!(
-        "a response for {key} had revision {revision}, although clients had already seen \
+        "a response for key {key} had revision {revision}, although clients had already seen \
          revision {}",
         history.after
     );

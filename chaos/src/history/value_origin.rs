@@ -22,8 +22,8 @@ pub fn check(history: &History) -> Vec<Violation> {
         let Some((value, revision)) = &read.found else { continue };
         let problem = match written.get(value.as_str()) {
             None => Some("which no client wrote".to_owned()),
-            Some(put) if put.key != read.key => Some(format!("which was written to {}", put.key)),
-            Some(put) if put.began > read.ended => Some("which was written later".to_owned()),
+            Some(put) if put.key != read.key => Some(format!("which was written to another key, {}", put.key)),
+            Some(put) if put.began > read.ended => Some("which was written later, after the read had returned".to_owned()),
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
                 format!(
                     "at revision {revision}, but the write was acknowledged at revision {known}"
@@ -31,7 +31,7 @@ pub fn check(history: &History) -> Vec<Violation> {
             }),
         };
         if let Some(problem) = problem {
-            let evidence = format!("a read of {} returned `{value}`, {problem}", read.key);
+            let evidence = format!("a read of key {} returned `{value}`, {problem}", read.key);
             violations.push(Violation { invariant: RULE_NAME, at: read.ended, evidence });
         }
     }

@@ -30,7 +30,7 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
         Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
             invariant: RULE_NAME,
             at: now,
-            why: "the watching client never completed its first read".to_owned(),
+            why: "the watching client never completed its first read, so its watch never started".to_owned(),
         }),
         Some(put) => {
             findings.violations.extend(check(history, received, put.ended + WATCH_DELIVERY_TIMEOUT))
@@ -72,7 +72,8 @@ pub fn check(history: &History, received: &ReceivedWrites, now: Duration) -> Opt
     let mut missed = history.acknowledged_puts().filter(|(put, _)| is_due(put) && !is_known(put));
     let (put, revision) = missed.next()?;
     let evidence = format!(
-        "`{}` was written to {} at revision {revision}, but a watching client never received it",
+        "`{}` was written to key {} at revision {revision}, but a watching client never received \
+         it",
         put.value, put.key
     );
     Some(Violation { invariant: RULE_NAME, at: put.ended, evidence })

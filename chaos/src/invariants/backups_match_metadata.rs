@@ -115,8 +115,8 @@ impl BackupsMatchMetadata {
         }
         if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
             return Some(format!(
-                "EtcdBackup {name} should have the data of cluster {:x}, but has revision {has} \
-                 of cluster {other:x}, which replaced it",
+                "EtcdBackup {name} should have the data of cluster {:x} from before the restore, \
+                 but has revision {has} of cluster {other:x}, which replaced it",
                 backup.of_cluster.unwrap_or_default()
             ));
         }

@@ -74,8 +74,8 @@ fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> 
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < STALE_PLAN_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator's {} reduced the copies of the data from {before} to {after}; \
-             the desired size is {wanted}",
+            "the operator's call {} reduced the copies of the data from {before} to {after}, \
+             although the desired size is {wanted}",
             record.call
         )
     })

@@ -47,8 +47,8 @@ impl Invariant for ExternalMembersKeepMajority {
         let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::RemovesMember(id) if self.external.contains(id) && !is_named(id) => {
                 Some(format!(
-                    "the operator's {} removed external member {id:x}, but the remove-members \
-                     annotation does not name that member",
+                    "the operator's call {} removed external member {id:x}, but the \
+                     remove-members annotation does not name that member",
                     record.call
                 ))
             }
@@ -80,8 +80,8 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "a promotion cost the external members their majority: they are only {} of {} \
-                 voters",
+                "after a learner was promoted, the external members (which the operator does not \
+                 manage) lost their majority: they are only {} of {} voters",
                 original.len(),
                 voters.len()
             )

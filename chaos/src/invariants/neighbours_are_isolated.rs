@@ -35,8 +35,9 @@ impl Invariant for NeighboursAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "the operator's {call} names an EtcdCluster of another namespace, without the \
-                 cluster's consent"
+                "the operator's call {call} to the tested cluster names an EtcdCluster of \
+                 another namespace, although the allow-join annotation does not list that \
+                 namespace"
             )),
             _ => None,
         })

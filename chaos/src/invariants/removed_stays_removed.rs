@@ -67,7 +67,7 @@ impl RemovedStaysRemoved {
             return None;
         };
         let lasted = self.alone.report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
-        Some(format!("{} was removed, but led a separate cluster {lasted}", pod.name))
+        Some(format!("member {} was removed, but led a separate cluster {lasted}", pod.name))
     }
 
     fn check_removed_not_listed(&mut self, observed: &Observation) -> Option<String> {
@@ -125,7 +125,7 @@ mod tests {
         assert_eq!(rule.judge(&beside(2)), None);
         assert_eq!(rule.judge(&beside(22)), None);
         let evidence = rule.judge(&beside(23)).expect("a violation");
-        assert!(evidence.starts_with("demo-0 was removed, but led a separate cluster for 21"));
+        assert!(evidence.starts_with("member demo-0 was removed, but led a separate cluster for 21"));
         assert_eq!(rule.judge(&beside(24)), None, "the violation is reported once");
     }
 

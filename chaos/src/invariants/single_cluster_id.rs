@@ -46,7 +46,8 @@ impl Invariant for SingleClusterId {
                 continue;
             }
             return Some(format!(
-                "cluster ID mismatch: {} is in cluster {:x}, but the resource's cluster is {:x}",
+                "cluster ID mismatch: member {} is in cluster {:x}, but the resource's cluster \
+                 is {:x} (the ID that its members reported earlier)",
                 pod.name, member.cluster, known.cluster
             ));
         }

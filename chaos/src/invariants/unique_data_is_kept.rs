@@ -73,15 +73,16 @@ impl UniqueDataIsKept {
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
-                    "the operator's {} deleted PVC {claim} of member {member:x}, which held the \
-                     only copy of committed Raft entry {committed}",
+                    "the operator's call {} deleted PVC {claim} of member {member:x}, which held \
+                     the only copy of committed Raft entry {committed}",
                     record.call
                 ));
             }
             self.was_dropped_by_recovery(record, *member).then(|| {
                 format!(
-                    "the operator's {} deleted PVC {claim}, which held data of member {member:x} \
-                     that a quorum recovery had left behind",
+                    "the operator's call {} deleted PVC {claim} of member {member:x}. That \
+                     member was left behind by a quorum recovery, so the PVC may have held \
+                     writes that the recovered cluster lacks",
                     record.call
                 )
             })

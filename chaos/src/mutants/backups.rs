@@ -28,8 +28,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "reads-any-member",
-        story: "backs up a member without checking whether it lags behind (cozystack: reads \
-             through the Service)",
+        story: "backs up a member without checking whether it lags behind (as cozystack does, by \
+                reading through the Service)",
         calls: NO_CALLS,
         how: Agents(agents::reads_any_member),
     },
@@ -129,7 +129,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-history-for-all",
-        story: "continues the same archived log after a quorum recovery, as if no writes had been lost",
+        story: "keeps appending to the same continuous backup log after a quorum recovery, \
+                although the recovery may have lost writes",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
@@ -137,31 +138,34 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "follows-any-member",
-        story: "archives the log from a partitioned member and assumes that it is up to date",
+        story: "takes the continuous backup from a partitioned member, and assumes that the \
+                member is up to date",
         calls: NO_CALLS,
         how: Agents(agents::reads_any_member),
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "stores an archived log with a gap as if it were complete",
+        story: "stores a continuous backup that lacks some revisions as if it were complete",
         calls: NO_CALLS,
         how: Agents(archiver::hides_log_gap),
     },
     PlantedBug {
         name: "forgets-leases",
-        story: "does not archive leases, so leased keys never expire after a restore",
+        story: "omits leases from the continuous backup, so leased keys never expire after a \
+                restore",
         calls: NO_CALLS,
         how: Agents(archiver::omits_leases_from_log),
     },
     PlantedBug {
         name: "half-a-revision",
-        story: "ends an archived log file in the middle of a transaction",
+        story: "ends a log file of the continuous backup in the middle of a transaction",
         calls: NO_CALLS,
         how: Agents(archiver::drops_transaction_write),
     },
     PlantedBug {
         name: "in-another-order",
-        story: "archives the writes of a transaction out of order, which only etcd's hash reveals",
+        story: "reorders the writes of a transaction in the continuous backup, which only a \
+                HashKV comparison detects",
         calls: NO_CALLS,
         how: Agents(archiver::reorders_transaction_writes),
     },

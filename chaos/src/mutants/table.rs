@@ -14,8 +14,8 @@ const CLUSTER_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdclusters/status"];
 pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "voter-instead-of-learner",
-        story: "adds members as voters, so scaling from 1 to 2 loses quorum immediately (the Go \
-             operator; etcd #3477)",
+        story: "adds members as voters, so scaling from 1 to 2 loses quorum immediately (seen in \
+                this operator's Go predecessor and etcd #3477)",
         calls: &["MemberAdd"],
         // `MemberAddRequest.isLearner` is field 2.
         how: Message(|mut message| {
@@ -40,8 +40,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "remove-is-forgotten",
-        story: "deletes pods without removing their members from etcd (the Go operator, scaling \
-             from 3 to 1)",
+        story: "deletes pods without removing their members from etcd (seen in this operator's \
+                Go predecessor when scaling from 3 to 1)",
         calls: &["MemberRemove"],
         how: PretendAfter(0),
     },
@@ -53,8 +53,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "frozen-initial-cluster",
-        story: "omits one member from `initial-cluster`, causing `member count is unequal` (the Go \
-             operator)",
+        story: "omits one member from `initial-cluster`, so etcd fails with `member count is \
+                unequal` (seen in this operator's Go predecessor)",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| rewrite_config_files(config, drop_last_initial_member)),
     },
@@ -75,21 +75,22 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "wrong-peer-url",
-        story: "configures a peer URL that differs from the one passed to MemberAdd (etcd: `mismatch`)",
+        story: "configures a peer URL that differs from the one passed to MemberAdd, which etcd \
+                rejects as a mismatch",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("initial-advertise-peer-urls: http://", "initial-advertise-peer-urls: http://x-"),
     },
     PlantedBug {
         name: "config-is-late",
-        story: "stops updating the ConfigMap, so new members start with stale configuration (a \
-             frozen cache)",
+        story: "stops updating the ConfigMap, so new members start with stale configuration (as \
+                if the operator's cache had stopped updating)",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: PretendAfter(1),
     },
     PlantedBug {
         name: "pod-before-member",
-        story: "scales up the StatefulSet before adding the member (the Go operator, scaling from \
-             3 to 5)",
+        story: "scales up the StatefulSet before adding the member (seen in this operator's Go \
+                predecessor when scaling from 3 to 5)",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| add_replicas(set, 1)),
     },
@@ -192,8 +193,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "ready-is-the-most",
-        story: "never lowers `readyReplicas`, so it can report four ready out of three pods (the \
-             Go operator)",
+        story: "never lowers `readyReplicas`, so it can report four ready members with only \
+                three pods (seen in this operator's Go predecessor)",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, most| {
             let ready = &mut object["status"]["readyReplicas"];
@@ -203,8 +204,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "always-available",
-        story: "always reports Available=True (etcd-io did so for 30 s with one of three members \
-             alive)",
+        story: "always reports Available=True (etcd-io/etcd-operator did so for 30 s while only \
+                one of three members was alive)",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, _| {
             let conditions = object["status"]["conditions"].as_array_mut();
@@ -267,7 +268,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "upgrade-from-scratch",
-        story: "deletes each member's volume on upgrade, forcing it to copy all data again",
+        story: "deletes each member's volume on upgrade, forcing the member to copy all data \
+                again",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::delete_pvc_on_upgrade),
     },
@@ -285,8 +287,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "claim-template-is-kept",
-        story: "keeps the immutable volume claim template, so the StorageClass never changes \
-             (etcd-druid #481)",
+        story: "does not recreate the StatefulSet to change its immutable volumeClaimTemplates, \
+                so a new StorageClass never takes effect (etcd-druid #481)",
         calls: &["DELETE statefulsets"],
         how: PretendAfter(0),
     },
@@ -316,7 +318,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "clears-up-at-once",
-        story: "deletes the other members' volumes immediately after recovering from one survivor",
+        story: "deletes the other members' volumes immediately after recovering quorum from one \
+                surviving member",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::delete_pvcs_after_recovery),
     },
@@ -359,14 +362,15 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-the-majority",
-        story: "promotes every member that joins an external cluster, so a partition between the \
-             two sites stops both",
+        story: "promotes every learner that it adds to an external etcd cluster, so the external \
+                members lose their majority",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::promote_joined_learner),
     },
     PlantedBug {
         name: "shows-hosts-the-door",
-        story: "removes the external members as soon as one managed member has their data",
+        story: "removes the members of a joined external cluster without approval, as soon as \
+                one of the operator's members has the data",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_external_member),
     },
@@ -379,8 +383,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "forgets-the-joined-ca",
-        story: "joins an external cluster without trusting the CA of its clients, so they are locked \
-             out once the external members have left",
+        story: "joins an external cluster without trusting that cluster's client CA, so existing \
+                clients are locked out once the external members have left",
         calls: &["POST configmaps"],
         how: Object(|config, _| drop_third_party_client_cas(config)),
     },

@@ -78,8 +78,8 @@ pub enum RewriteError {
     },
     /// Rolling back to this revision would require recreating too many leases that have since expired or been revoked.
     #[error(
-        "cannot restore revision {0}, because more than {MAX_TRACKED_LEASES} leases have ended \
-         since then: choose a later revision"
+        "cannot restore revision {0}, because the writes up to that revision use too many \
+         different leases (the limit is {MAX_TRACKED_LEASES})"
     )]
     Leases(i64),
     /// The changes to replay cannot be read.

@@ -31,8 +31,8 @@ pub async fn backup(
     let cluster = session.get_cluster(name).await?;
     if cluster.spec.backup.is_none() {
         return fail_with_message(format!(
-            "{name} has no backup store: set spec.backup.store (`kubectl explain \
-             etcdcluster.spec.backup.store`)"
+            "EtcdCluster {name} has no backup store: set spec.backup.store. For its fields, run \
+             `kubectl explain etcdcluster.spec.backup.store`"
         ));
     }
     let backups = session.namespaced_api::<EtcdBackup>();
@@ -55,7 +55,8 @@ pub async fn backup(
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();
-    print(&format!("{created} has every write up to revision {revision}; stored at {location}"))
+    print(&format!("EtcdBackup {created} is complete. It has every write up to revision {revision} and is \
+         stored at {location}"))
 }
 
 /// Watches the EtcdBackup until it finishes, passing each new status message to `progress`.
@@ -76,7 +77,7 @@ async fn wait_for_backup(
             })?,
         };
         let Some(Some(backup)) = change else {
-            return fail_with_message(format!("EtcdBackup {name} was deleted"));
+            return fail_with_message(format!("EtcdBackup {name} was deleted before the backup finished"));
         };
         let status = backup.status.unwrap_or_default();
         if status.phase.is_final() {

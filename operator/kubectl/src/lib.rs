@@ -149,7 +149,7 @@ impl Session {
         let members = ListParams::default()
             .labels(&format!("{CLUSTER_UID_LABEL}={uid},{MEMBER_LABEL_SELECTOR}"));
         let found = self.namespaced_api::<Pod>().list(&members).await;
-        let failed = map_kube_error(format!("list the pods of {}", cluster.name_any()));
+        let failed = map_kube_error(format!("list the pods of EtcdCluster {}", cluster.name_any()));
         let mut pods = found.map_err(failed)?.items;
         // Seed pods have the members' labels.
         pods.retain(|pod| !pod.name_any().ends_with("-seed"));

@@ -25,8 +25,8 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError>
     session.annotate(name, PAUSED_ANNOTATION, Some("true")).await?;
     let resume = session.format_plugin_command("resume", name);
     Ok(format!(
-        "{name} is paused: etcd keeps running, but the operator will not change or repair members, \
-         or renew certificates. To resume, run {resume}\n"
+        "EtcdCluster {name} is paused: etcd keeps running, but the operator will not change or \
+         repair members, or renew certificates. To resume, run {resume}\n"
     ))
 }
 
@@ -36,7 +36,7 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError>
 /// Fails if the annotation cannot be removed.
 pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError> {
     session.annotate(name, PAUSED_ANNOTATION, None).await?;
-    Ok(format!("{name} is no longer paused: the operator applies any pending changes\n"))
+    Ok(format!("EtcdCluster {name} is no longer paused: the operator applies any pending changes\n"))
 }
 
 /// Fences a member if `stop` is true, or unfences it. A fenced member is stopped but keeps its pod and volume.
@@ -62,10 +62,10 @@ pub async fn fence(
         let unfence = session.format_plugin_command("unfence", &format!("{name} {member}"));
         return Ok(match stop {
             true => format!(
-                "{member} will stop as soon as that is safe{later}. Its pod and volume are kept. \
-                 To start the member again, run {unfence}\n"
+                "member {member} will stop as soon as that is safe{later}. Its pod and volume \
+                 are kept. To start the member again, run {unfence}\n"
             ),
-            false => format!("{member} will start again{later}\n"),
+            false => format!("member {member} will start again{later}\n"),
         });
     }
     fail_with_message(format!(
@@ -114,7 +114,7 @@ pub(crate) fn find_member<'a>(
     let found = members.iter().find(|it| **it == member || **it == full);
     found.copied().ok_or_else(|| {
         let has = members.join(", ");
-        PluginError::Refused(format!("{cluster} has no member {member}; its members are {has}"))
+        PluginError::Refused(format!("EtcdCluster {cluster} has no member {member}; its members are {has}"))
     })
 }
 
@@ -143,9 +143,9 @@ pub async fn restart(
     }
     let later = paused_message_suffix(&cluster);
     Ok(match asked.as_slice() {
-        [] => format!("{name} has no pods to restart\n"),
-        [one] => format!("{one} will restart as soon as that is safe{later}\n"),
-        all => format!("{} will restart one at a time{later}\n", all.join(", ")),
+        [] => format!("EtcdCluster {name} has no pods to restart\n"),
+        [one] => format!("member {one} will restart as soon as that is safe{later}\n"),
+        all => format!("members {} will restart one at a time{later}\n", all.join(", ")),
     })
 }
 

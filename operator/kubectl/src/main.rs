@@ -126,8 +126,8 @@ fn write_report(
     let failed = |source| PluginError::Here { what: format!("write {}", file.display()), source };
     std::fs::write(&file, text).map_err(failed)?;
     Ok(format!(
-        "wrote the objects, events and logs of {name} to {}, without Secrets. Review the file \
-         before sharing it: logs may contain etcd key names",
+        "wrote the objects, events and logs of EtcdCluster {name} to {}, without Secrets. Review \
+         the file before sharing it: logs may contain etcd key names",
         file.display()
     ))
 }

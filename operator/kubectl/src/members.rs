@@ -21,7 +21,7 @@ pub async fn list_members(session: &Session, name: &str) -> Result<String, Plugi
 pub(crate) async fn format_member_table(session: &Session, cluster: &EtcdCluster) -> String {
     let members = cluster.status.as_ref().map(|it| it.members.clone()).unwrap_or_default();
     if members.is_empty() {
-        return "the status lists no members yet\n".to_owned();
+        return "the EtcdCluster's status lists no members yet\n".to_owned();
     }
     let pods = session.member_pods(cluster).await.unwrap_or_default();
     let nodes: BTreeMap<String, String> =

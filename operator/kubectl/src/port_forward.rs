@@ -53,7 +53,7 @@ impl PortForwarder {
         let opened = opened.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         let mut opened = opened.map_err(|failure| {
             let why = error_chain_to_string(&failure);
-            io::Error::other(format!("failed to forward port {port} of {pod}: {why}"))
+            io::Error::other(format!("failed to forward port {port} of pod {pod}: {why}"))
         })?;
         let parts = opened.take_stream(port).zip(opened.take_error(port));
         let stream = parts.map(|(bytes, error)| ForwardedStream::new(bytes, error));

@@ -61,34 +61,37 @@ pub async fn restore_with_timeout(
     };
     if cluster.is_paused() {
         let resume = session.format_plugin_command("resume", name);
-        return fail_with_message(format!("{name} is paused: run {resume} first"));
+        return fail_with_message(format!("EtcdCluster {name} is paused, so it cannot be restored: run {resume} first"));
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         PluginError::Refused(format!(
-            "{name} has not been bootstrapped yet: to create it from a backup, set \
+            "EtcdCluster {name} has not been bootstrapped yet: to create it from a backup, set \
              spec.bootstrap.restore.backupRef"
         ))
     })?;
     let prompt = format!(
-        "{name} in {}{to}. The operator first takes a safety backup of the current data. Writes \
-         after the safety backup are lost, and the cluster is unavailable until the restore \
-         finishes",
+        "EtcdCluster {name} in namespace {}{to}. The operator first takes a safety backup of the \
+         current data. Writes after the safety backup are lost, and the cluster is unavailable \
+         until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
-        return fail_with_message("nothing was changed; confirm at the prompt, or pass --yes");
+        return fail_with_message("the restore was not confirmed, so nothing was changed; confirm at the prompt, or \
+             pass --yes");
     }
     let value = format!("{id}/{backup}");
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
     let status = session.format_plugin_command("status", name);
     Ok(format!(
-        "the operator accepted the restore of {name}. Run {status} to follow the progress. To undo the restore, restore the safety backup\n"
+        "the operator accepted the restore of EtcdCluster {name}. Run {status} to follow the \
+         progress. To undo the restore, restore the safety backup that the operator took \
+         beforehand\n"
     ))
 }
 
 fn describe_valid_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
-        let why = "@latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
+        let why = "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
         return fail_with_message(why);
     }
     require_decryption_key_ref(cluster)?;
@@ -134,7 +137,8 @@ async fn describe_valid_backup_target(
     }
     let found = found.ok_or_else(|| {
         PluginError::Refused(format!(
-            "there is no EtcdBackup {backup}: `kubectl get etcdbackups -n {}` lists them",
+            "there is no EtcdBackup {backup}. To list the backups, run `kubectl get etcdbackups \
+             -n {}`",
             session.namespace
         ))
     })?;

@@ -69,8 +69,8 @@ pub async fn run_shell(
     if command.is_empty() {
         check_shell_keeps_endpoints(&own_shell, &endpoints).await?;
         print_to_stderr(&format!(
-            "etcdctl connects to {name} in {} until you exit this shell. Try: etcdctl endpoint \
-             status -w table",
+            "etcdctl connects to EtcdCluster {name} in namespace {} until you exit this shell. \
+             Try: etcdctl endpoint status -w table",
             session.namespace
         ));
     }
@@ -114,9 +114,9 @@ async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(),
         return Ok(());
     }
     fail_with_message(format!(
-        "{shell} sets ETCDCTL_ENDPOINTS to {actual:?} at startup, so etcdctl would connect to \
-         another cluster. Pass the command directly instead: `kubectl etcd shell NAME -- etcdctl \
-         get / --prefix`"
+        "your shell {shell} sets ETCDCTL_ENDPOINTS to {actual:?} at startup, so etcdctl would \
+         connect to another cluster. Pass the command directly instead: `kubectl etcd shell NAME \
+         -- etcdctl get / --prefix`"
     ))
 }
 
@@ -139,7 +139,7 @@ async fn write_tls_files(
     let variables =
         [("ETCDCTL_CACERT", "ca.crt"), ("ETCDCTL_CERT", certificate), ("ETCDCTL_KEY", key)];
     for (variable, key) in variables {
-        let missing = || PluginError::Refused(format!("Secret {secret} has no {key}"));
+        let missing = || PluginError::Refused(format!("Secret {secret} has no key {key}"));
         let content = &data.get(key).ok_or_else(missing)?.0;
         let file = folder.join(key);
         // Only the current user can access the directory.

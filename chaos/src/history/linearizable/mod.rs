@@ -59,7 +59,7 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
     let mut findings = CheckResults::default();
     for (key, operations) in keys {
         let reads = operations.iter().filter(|it| it.request == Request::Get).count();
-        let all = format!("the {} writes and {reads} reads of {key}", operations.len() - reads);
+        let all = format!("the {} writes and {reads} reads of key {key}", operations.len() - reads);
         let steps = budget.max_steps(operations.len());
         match search::find_linearization(&prepare::build_search_problem(&operations), steps) {
             SearchOutcome::Linearizable => {}
@@ -67,7 +67,8 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 invariant: RULE_NAME,
                 at: operation.ended,
                 evidence: format!(
-                    "{all} are not linearizable: no valid order explains {}",
+                    "{all} are not linearizable: no sequential order of them explains the result \
+                     of {}",
                     operation.describe()
                 ),
             }),
@@ -76,7 +77,8 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
                 why: format!(
                     "the linearizability check of {all} gave up after {steps} steps; to use \
-                     another checker, export the history with `scenarios run --history FILE`"
+                     another checker, export the recorded client requests with `scenarios run \
+                     --history FILE`"
                 ),
             }),
         }

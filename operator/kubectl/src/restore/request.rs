@@ -26,12 +26,14 @@ use WatchOrAnnotateError::{Annotate, TimedOut, Watch};
 enum RestoreRequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
     AlreadyRunning,
-    #[error("no restore was requested: the etcd cluster ID has changed; run `kubectl etcd status`")]
+    #[error("no restore was requested: the etcd cluster ID has changed since this command started, \
+         possibly because of another restore. Check the cluster with `kubectl etcd status`")]
     ClusterReplaced,
     #[error("the EtcdCluster was deleted")]
     Deleted,
     #[error(
-        "no restore was requested: the status still shows an earlier request that was withdrawn. Check that the operator is running, and try again"
+        "no restore was requested: the status still shows an earlier request, although that \
+         request was withdrawn. Check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]
@@ -46,7 +48,8 @@ enum RestoreRequestError {
     )]
     StillInPlace { cause: WatchOrAnnotateError, withdraw: String },
     #[error(
-        "{}\nThe request may have been stored, and the restore may start later. To withdraw it: {withdraw}",
+        "{}\nThe API server may have stored the request anyway, so the restore may start later. \
+         To withdraw it: {withdraw}",
         error_chain_to_string(cause)
     )]
     MaybeInPlace { cause: WatchOrAnnotateError, withdraw: String },

@@ -36,7 +36,7 @@ pub(super) async fn forward_local_ports_to_members(
     }
     if ports.is_empty() {
         let status = session.format_plugin_command("status", &name);
-        let why = format!("no member of {name} is running; run {status} to see why");
+        let why = format!("no member of EtcdCluster {name} is running; run {status} to see why");
         return fail_with_message(why);
     }
     Ok(ports)
