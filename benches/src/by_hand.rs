@@ -26,7 +26,7 @@ type SecondsPerScalingStep = [f64; SCALING_STEP_SIZES.len()];
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
 pub struct ByHandOptions {
-    /// The kubectl and etcdctl script to compare with. `--context` and `--namespace` reach it as $CONTEXT, $NAMESPACE.
+    /// The kubectl and etcdctl script to compare with. It gets --context as $CONTEXT and --namespace as $NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
     pub script: PathBuf,
     /// The etcd version.

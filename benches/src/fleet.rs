@@ -25,10 +25,8 @@ const MAX_CONCURRENT_LAUNCHES: usize = 50;
 /// An error while creating or updating the clusters.
 #[derive(Debug, thiserror::Error)]
 pub enum FleetError {
-    /// An API server request failed.
     #[error("call the API server: {0}")]
     Refused(#[from] kube::Error),
-    /// The watch on a cluster's status failed.
     #[error("wait for the cluster's status: {0}")]
     Unheard(#[from] wait::Error),
 }

@@ -46,7 +46,7 @@ enum Command {
     },
     /// Measure idle clusters in a simulation and print JSON. `growth` runs this once for each data point.
     Idle(IdleOptions),
-    /// Time scaling by the operator against scaling by a kubectl and etcdctl script, on the kubeconfig's cluster.
+    /// Compare how fast the operator and a kubectl/etcdctl script scale etcd, on the kubeconfig's cluster.
     ByHand(ByHandOptions),
     /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {
@@ -55,7 +55,7 @@ enum Command {
         #[command(flatten)]
         programs: BinaryPaths,
     },
-    /// Measure an operator process with thousands of clusters that use TLS, at rest and while a tenth of them hang.
+    /// Measure an operator process with thousands of TLS clusters: first idle, then with 10% of them unresponsive.
     Scale(ScaleOptions),
 }
 

@@ -34,7 +34,7 @@ pub fn scaling_scenario() -> Scenario {
     parse(include_str!("../../scenarios/files/walk-1-3-5-3-1.scenario")).expect("it parses")
 }
 
-/// Runs a scenario and returns its poll and packet counts.
+/// Runs a scenario in the simulator and returns how many task polls and network packets the run needed.
 ///
 /// # Panics
 ///

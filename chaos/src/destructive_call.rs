@@ -15,7 +15,7 @@ pub struct DestructiveCall {
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
     pub act: CallEffect,
-    /// Where the affected cluster's data was just before the call, if the call affects a cluster.
+    /// The members and volumes that held the data just before the call. `None` if the call affects no cluster.
     pub before: DataPlacement,
 }
 

@@ -29,7 +29,7 @@ pub struct Observation {
     pub hindered: bool,
     /// The forbidden operator behaviour detected so far.
     pub forbidden_acts: Vec<ForbiddenBehavior>,
-    /// The calls that can destroy data that the operator made since the last observation. Empty if not recordable.
+    /// The operator's potentially destructive calls since the last observation. Empty if calls cannot be recorded.
     pub destructive_calls: Vec<DestructiveCall>,
     /// When the user last deleted the EtcdCluster on purpose. A tool that deletes and recreates it does not count.
     pub deleted: Option<Duration>,

@@ -133,7 +133,8 @@ impl World {
         self.step_if(self.kube.bad != bad, |world| world.kube.bad = bad)
     }
 
-    /// Writes `set` to the API server. If a stale cache hid a template edit, its template is stored as outdated.
+    /// Stores the StatefulSet `set`. Its pod template is marked outdated if the operator's cache missed a template
+    /// edit.
     pub fn write_stateful_set(&mut self, set: StatefulSetState) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {

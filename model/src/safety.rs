@@ -30,14 +30,12 @@ pub enum BrokenRule {
     /// The operator removes a member because it supposedly lost its data, but the data is intact.
     #[error("the operator removes member {0} as if it had lost its data, but the data is intact")]
     RemovedWithData(u8),
-    /// A learner is added beyond etcd's limit.
     #[error("the operator adds a learner beyond etcd's limit of {0}")]
     TooManyLearners(usize),
     /// A member is added beyond the desired size.
     #[error("the operator adds a member to a cluster that already has {0} members, but the spec does \
          not ask for more")]
     AddedBeyond(usize),
-    /// A learner that is not running is promoted.
     #[error("the operator promotes learner {0}, which is not running")]
     PromotedAsleep(u8),
     /// A running voter is restarted while another voter is down.

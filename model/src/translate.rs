@@ -30,7 +30,7 @@ const VOLUME_SIZE: &str = "1Gi";
 
 /// Converts views into planner inputs, and planner outputs back into the model's types.
 pub struct PlannerTranslator {
-    /// Indexed by cluster size, then by whether the pod template is broken.
+    /// The planner's desired states, indexed by cluster size and then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
     slots: [PrecomputedMember; MAX_MEMBERS],

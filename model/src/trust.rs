@@ -33,7 +33,7 @@ pub enum SigningCa {
     Company(u8),
 }
 
-/// The certificates and CA bundles in use, each reduced to its signer.
+/// Records which CA signed each certificate in use, and which CAs each bundle contains.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CertificateSigners {
     server: SigningCa,

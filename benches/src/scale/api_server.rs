@@ -27,7 +27,7 @@ use super::{
     world::{SharedWorld, World},
 };
 
-/// The most events in one chunk of a watch response, so that a long backlog does not delay other requests.
+/// The maximum number of events per chunk of a watch response. Keeps a long backlog from delaying other requests.
 const EVENTS_PER_CHUNK: usize = 64;
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
@@ -90,7 +90,7 @@ impl ApiRequest {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Returns the prefix of the keys that a list or watch covers.
+    /// Returns the prefix of the store keys (`NAMESPACE/NAME`) that this list or watch request covers.
     fn key_prefix(&self) -> String {
         if self.namespace.is_empty() { String::new() } else { format!("{}/", self.namespace) }
     }
@@ -100,7 +100,7 @@ impl ApiRequest {
     }
 }
 
-/// Decodes a query parameter. Selectors and continue tokens are ASCII.
+/// Decodes a percent-encoded query parameter. Handles only ASCII, which suffices for selectors and continue tokens.
 fn percent_decode(encoded: &str) -> String {
     let mut parts = encoded.split('%');
     let mut decoded = parts.next().unwrap_or_default().to_owned();
@@ -233,8 +233,8 @@ fn update(
     Ok(store.put(&request.resource, after))
 }
 
-/// Returns one page. The continue token is the version of the first page and the last key, so the watch that follows
-/// the list misses no change.
+/// Returns one page of a list response. The continue token holds the last key returned and the resource version of the
+/// first page. A watch that starts from that version misses no change made between pages.
 fn list(store: &Store, request: &ApiRequest) -> String {
     let (prefix, current) = (request.key_prefix(), store.version().to_string());
     let token = request.parameter("continue").split_once(':');
@@ -257,7 +257,7 @@ fn list(store: &Store, request: &ApiRequest) -> String {
 struct Watch {
     world: SharedWorld,
     request: ApiRequest,
-    /// The version of the last change that was sent or skipped.
+    /// The resource version of the last event that this watch has sent or filtered out.
     version: u64,
     changed: tokio::sync::watch::Receiver<()>,
     deadline: Instant,

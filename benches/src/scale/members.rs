@@ -89,7 +89,7 @@ struct Member {
     client_url: String,
 }
 
-/// Any response that has a header and at most a list: of members, users, roles or permissions.
+/// A generic etcd response: a header and an optional list of members, users, roles or permissions.
 #[derive(prost::Message)]
 struct ListResponse {
     #[prost(message, optional, tag = "1")]
@@ -98,7 +98,7 @@ struct ListResponse {
     items: Vec<Vec<u8>>,
 }
 
-/// Any request of the Auth service: a user or role, and the role or permission to grant to it.
+/// A generic etcd Auth request: the name of a user or role, and optionally the role or permission to grant.
 #[derive(prost::Message)]
 struct AuthRequest {
     #[prost(bytes = "vec", tag = "1")]
@@ -110,7 +110,7 @@ struct AuthRequest {
 type Grants = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
 type CallResult<T> = Result<T, (Code, &'static str)>;
 
-/// What the members of one cluster share.
+/// The TLS and auth state that the mock members of one etcd cluster share.
 #[derive(Default)]
 pub(super) struct ClusterState {
     /// The TLS configuration, and the version of the Secret that it was built from.
@@ -148,7 +148,8 @@ impl ClusterState {
     }
 }
 
-/// Serves the client port of every pod until accepting a connection fails. The metrics port only hangs or disconnects.
+/// Serves etcd's client port for all mock members, until `accept` fails. Connections to the metrics port are accepted
+/// but never answered.
 pub(super) async fn serve(world: SharedWorld) -> io::Result<Infallible> {
     // The process has its own network namespace, which has only loopback addresses.
     let clients = TcpListener::bind((Ipv4Addr::UNSPECIFIED, CLIENT_PORT)).await?;
@@ -162,7 +163,7 @@ pub(super) async fn serve(world: SharedWorld) -> io::Result<Infallible> {
     }
 }
 
-/// Errors only end the connection: the operator reports them in the cluster's status.
+/// Serves one connection to a mock member. Errors just close it, since the operator reports them in the status.
 async fn serve_connection(mut connection: TcpStream, world: SharedWorld) -> Option<()> {
     let address = connection.local_addr().ok()?;
     let IpAddr::V4(ip) = address.ip() else { return None };

@@ -25,17 +25,17 @@ use process::OperatorProcess;
 use world::{ClusterIndex, SharedWorld};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-/// How long the operator must not have written anything before it counts as being at rest.
+/// The operator counts as idle only after it has made no API write for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
-/// The longest queue that counts as being at rest: one second of idle checks.
+/// The maximum work queue depth at which the operator counts as idle. Allows for one second's periodic checks.
 const RESTING_QUEUE_DEPTH: f64 = 50.0;
 /// How long the operator may go without a write while work remains. Longer than its longest backoff.
 const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
-/// The edits start with the outage and continue for a minute, however long each one waits.
+/// The number of spec edits during the outage. They are spread over a minute, and none waits for the previous one.
 const EDITS: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
-/// A prime, so that consecutive edits go to different namespaces.
+/// The step between the indexes of consecutively edited clusters. A prime, to spread the edits across namespaces.
 const EDIT_STRIDE: usize = 7919;
 const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
 
@@ -225,7 +225,8 @@ impl Run {
     }
 }
 
-/// Prints the requests at rest. `total` is the operator's own count, and `scale` converts a count to five minutes.
+/// Prints the API requests of the idle period. `total` comes from the operator's metrics. Each count is multiplied by
+/// `scale` to get the requests per five minutes.
 fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clusters: f64) {
     let count = |part: &str| {
         let matching = by_kind.iter().filter(|(kind, _)| kind.contains(part));

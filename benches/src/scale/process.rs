@@ -51,7 +51,7 @@ pub(super) struct OperatorProcess {
 }
 
 impl OperatorProcess {
-    /// Starts the operator with its default settings. Of the environment, it gets only `RUST_LOG`.
+    /// Starts the operator with its default settings. `RUST_LOG` is the only environment variable that it inherits.
     pub(super) fn start(binary: &Path, api_server: SocketAddr) -> io::Result<Self> {
         let directory = tempfile::tempdir()?;
         let kubeconfig = directory.path().join("kubeconfig");
@@ -82,7 +82,7 @@ impl OperatorProcess {
         cpu_time_of(&self.child.0.id().to_string())
     }
 
-    /// Returns `VmRSS:` or `VmHWM:` in MiB.
+    /// Returns the operator's memory use in MiB. `line` is a `/proc/PID/status` field: `VmRSS:` or `VmHWM:` (peak).
     pub(super) fn memory_mib(&self, line: &str) -> io::Result<f64> {
         let mib = memory_mib(&self.child.0.id().to_string(), line);
         mib.ok_or_else(|| io::Error::other(format!("/proc/PID/status of the operator has no `{line}` line")))

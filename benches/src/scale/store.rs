@@ -41,7 +41,7 @@ impl StoredObject {
         serde_json::from_str(&self.json).unwrap_or_default()
     }
 
-    /// Evaluates a label selector without set expressions, which the operator uses only for shards.
+    /// Whether the labels match `selector`. Set expressions are unsupported; only a sharded operator uses them.
     pub(super) fn matches(&self, selector: &str) -> bool {
         let has = |key: &str, value: &str| self.labels.get(key).is_some_and(|it| it == value);
         selector.split(',').filter(|term| !term.is_empty()).all(|term| {
@@ -159,7 +159,7 @@ pub(super) fn key_of(object: &Value) -> String {
     format!("{}/{}", text(&metadata["namespace"]), text(&metadata["name"]))
 }
 
-/// Returns a JSON string, or the empty string for any other value.
+/// Returns `value` if it is a string, and `""` otherwise.
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! The state that the stand-ins share, and the names and addresses of the clusters.
+//! The state shared by the benchmark's mock API server and mock etcd, and the clusters' names and addresses.
 
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -67,7 +67,7 @@ pub(super) struct World {
     pub(super) requests: BTreeMap<String, u64>,
     /// When the operator last wrote anything other than its Lease.
     pub(super) last_write: Option<Instant>,
-    /// The times of the spec edits that the operator has not yet answered.
+    /// When each spec edit was made, for the edits that the operator has not yet responded to with a write.
     pub(super) open_edits: BTreeMap<ClusterIndex, Vec<Instant>>,
     pub(super) edit_latencies: Vec<Duration>,
 }
@@ -88,7 +88,7 @@ impl World {
         self.edit_latencies.extend(edits.iter().map(Instant::elapsed));
     }
 
-    /// Changes an annotation of the client Service in the cluster's spec, which needs no restart of a member.
+    /// Makes a spec edit that restarts no member: it changes an annotation of the client Service.
     pub(super) fn edit_spec(&mut self, cluster: ClusterIndex) {
         let Some(stored) = self.store.get("etcdclusters", &cluster.key()) else { return };
         let mut object = stored.parse();

@@ -58,7 +58,7 @@ pub struct FaultDefinition {
     pub place: FaultLocation,
     /// The probability that a generated scenario enables this kind of fault. Low if it would overshadow other faults.
     pub odds: f64,
-    /// Whether soak runs and the scripted scenario generator may inject this fault. The unscripted one ignores this.
+    /// Whether soak runs and scripted fuzzing may pick this fault at random. Unscripted fuzzing ignores this flag.
     pub is_drawn: bool,
     /// Whether the fault destroys data permanently. A node fault only destroys the data on that node's local disks.
     pub destroys_data: bool,

@@ -183,7 +183,7 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// Returns a merge patch that gives `now` back the spec fields of `before` that the older CRD `revision` pruned.
+/// Returns a merge patch for `now` that restores the spec fields pruned by CRD `revision` to their values in `before`.
 fn lost_fields_patch(before: &Value, now: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {

@@ -154,7 +154,7 @@ impl History {
         }
     }
 
-    /// Counts the writes, reads and connection attempts of the single-writer keys' clients that failed since `from`.
+    /// Counts failed writes, reads and connection attempts since `from`. Clients of the shared keys are not counted.
     #[must_use]
     pub fn failed_requests_since(&self, from: Duration) -> usize {
         let puts = self.puts.iter().filter(|put| put.acknowledged.is_none()).map(|put| &put.ended);

@@ -182,7 +182,7 @@ impl QuorumIsKept {
         self.fresh = fresh.collect();
     }
 
-    /// Returns the members in `alive` that still run in the same container instance that `ran` lists for their pod.
+    /// Returns the members in `alive` whose container has not restarted since it was recorded in `ran`.
     fn unrestarted_live_members(
         &self,
         ran: &BTreeSet<(String, ContainerInstance)>,

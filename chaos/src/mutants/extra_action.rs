@@ -53,7 +53,7 @@ pub enum ExtraAction {
     MakeAnew,
     /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
     GiveWord(String, String),
-    /// Creates an EtcdBackup. If that exists, marks it as taken before the restore request given in the string.
+    /// Creates an EtcdBackup, or marks the existing one as a pre-restore backup. The string is the restore request.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),

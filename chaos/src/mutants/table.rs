@@ -439,7 +439,7 @@ fn require_anti_affinity(set: &mut Value) {
     }
 }
 
-/// Keeps only the first two CAs, which are the cluster's own, in a ConfigMap with the CAs for client certificates.
+/// Removes third-party CAs from a ConfigMap's client CA bundle. The first two CAs are the cluster's own and are kept.
 fn drop_third_party_client_cas(config: &mut Value) {
     if let Some(Value::String(bundle)) = config.pointer_mut("/data/ca.crt") {
         *bundle = bundle.split_inclusive("-----END CERTIFICATE-----\n").take(2).collect();

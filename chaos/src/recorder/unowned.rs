@@ -15,7 +15,7 @@ use super::{
     data_copies::{list_clusters, object_name},
 };
 
-/// The resource types in which an operator could mistake a user's object for its own, and so are checked for that.
+/// The resource types to check for name conflicts, in which the operator mistakes a user's object for its own.
 pub(super) const NAME_CONFLICT_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",

@@ -25,7 +25,7 @@ pub enum ClusterStateAtFault {
 }
 
 impl ClusterStateAtFault {
-    /// Every circumstance, with its label in reports.
+    /// Every cluster state, with its label in reports.
     pub const ALL: [(&'static str, Self); 8] = [
         ("without a cluster", Self::NoCluster),
         ("while nobody answers", Self::NobodyAnswers),

@@ -30,7 +30,7 @@ pub enum AwaitedClusterState {
 }
 
 impl AwaitedClusterState {
-    /// Every situation, with its text in scenario files.
+    /// Every state that a fault can wait for, with its text in scenario files.
     pub const ALL: [(&'static str, Self); 4] = [
         ("there is a learner", Self::Learner),
         ("a member has not started", Self::Unstarted),

@@ -46,7 +46,7 @@ struct InterceptorState {
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
-    /// The requests for objects in the neighbours' namespace.
+    /// The operator's requests for objects in the namespace of another tenant's EtcdClusters (the neighbours).
     neighbour_calls: CallCounts,
 }
 
@@ -77,7 +77,7 @@ impl OperatorInterceptor {
         self.state.lock().forbidden_acts.clone()
     }
 
-    /// Returns `calls` without the requests for objects in the neighbours' namespace.
+    /// Returns `calls` minus the requests for the namespace of another tenant's EtcdClusters (the neighbours).
     #[must_use]
     pub fn without_neighbour_calls(&self, calls: &CallCounts) -> CallCounts {
         calls.increase_since(&self.state.lock().neighbour_calls)

@@ -6,10 +6,10 @@ use simulator::world::{CallDestination, OutgoingCall};
 use super::NAMESPACE;
 use crate::observation::ForbiddenBehavior;
 
-/// The namespace of all neighbours.
+/// The namespace of the neighbours: another tenant's EtcdClusters, which share the operator with the tested cluster.
 pub const NEIGHBOUR_NAMESPACE: &str = "noisy-neighbours";
 
-/// The start of every neighbour's name, and of [`NEIGHBOUR_NAMESPACE`].
+/// The name prefix of the other tenant's EtcdClusters, and of [`NEIGHBOUR_NAMESPACE`].
 pub const NEIGHBOUR_NAME_PREFIX: &str = "noisy-neighbour";
 
 pub(super) fn is_in_neighbour_namespace(call: &OutgoingCall) -> bool {
@@ -20,8 +20,8 @@ fn path_namespace(call: &OutgoingCall) -> Option<&str> {
     call.path.split_once("/namespaces/")?.1.split(['/', '?']).next()
 }
 
-/// Detects a write to etcd or to the scenario's namespace whose body names a neighbour. Neighbours run no etcd of their
-/// own, so every write to etcd affects the scenario's cluster.
+/// Detects a write to etcd or to the tested cluster's namespace that mentions another tenant's EtcdCluster. That tenant
+/// runs no etcd members, so every write to etcd affects the tested cluster.
 pub(super) fn detect_write_for_neighbour(
     call: &OutgoingCall,
     body: &[u8],

@@ -20,7 +20,7 @@ const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 /// not be on disk yet.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
-/// Snapshots by the name of their PersistentVolume, oldest first. A clone shares them.
+/// The snapshots of each PersistentVolume, by volume name and oldest first. Clones share the same snapshots.
 #[derive(Clone, Default)]
 pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<Disk>>>>);
 

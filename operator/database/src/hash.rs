@@ -94,7 +94,7 @@ struct RetainedVersions {
     is_empty: bool,
 }
 
-/// Stands in for the row number of a key version newer than the compacted revision, which compaction never removes.
+/// A sentinel row number for a key version above the compacted revision. Compaction never removes such a version.
 const UNCOMPACTED_ROW_MARKER: u64 = u64::MAX;
 
 impl RetainedVersions {

@@ -76,7 +76,7 @@ pub enum RewriteError {
         /// The newest revision that can be restored.
         last: i64,
     },
-    /// Rolling back to this revision would require recreating too many leases that have since expired or been revoked.
+    /// The writes up to this target revision use more leases than a rewrite can track.
     #[error(
         "cannot restore revision {0}, because the writes up to that revision use too many \
          different leases (the limit is {MAX_TRACKED_LEASES})"

@@ -30,7 +30,7 @@ struct SearchNode<'a> {
     state: KeyState<'a>,
 }
 
-/// For each `UnansweredRequestGroup`, by index, how many of its requests the partial linearization contains.
+/// How many requests of each `UnansweredRequestGroup` the search has linearized so far, by group index.
 type UsedCountByGroup = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
@@ -75,7 +75,8 @@ impl<'a> SearchNode<'a> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Adds to `ready` the next required operations that began no later than the earliest deadline in `ready`.
+    /// Adds to `ready` the operations that may be linearized next. An operation qualifies if it began no later than the
+    /// earliest deadline in `ready`.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.admitted) {
             let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
