@@ -76,8 +76,8 @@ async fn check_quota_and_clear_volume(
     Ok(AgentOutcome { backup: Manifest { name, ..backup }, pruned: Vec::new() })
 }
 
-/// Downloads a backup that the operator took to `staging`. If requested, restores its data to the target `job.to`, and
-/// makes the restored cluster start at revision `job.begin_at`.
+/// Downloads one of the operator's own backups into `staging`. If requested, restores its data to the target `job.to`,
+/// and makes the restored cluster start at revision `job.begin_at`.
 async fn fetch_cluster_backup(
     job: &FetchJob,
     cluster: &ClusterPath,

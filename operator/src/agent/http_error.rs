@@ -4,7 +4,6 @@ use std::io;
 
 use super::proxy::InvalidProxy;
 
-/// An error while building the HTTP client for a backup store.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpClientError {
     /// The rustls configuration could not be built.

@@ -33,7 +33,7 @@ const MIN_PART_BYTES: u64 = 8 << 20;
 const MAX_UPLOAD_PARTS: u64 = 9_000;
 const MAX_CONCURRENT_PARTS: usize = 3;
 
-/// An error while downloading or verifying a snapshot.
+/// An error while downloading a snapshot or verifying its checksum.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The member rejected the request, or the stream broke.

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::{PodTemplate, field_selector::select_fields};
 
-/// A field pattern (see [`select_fields`]), a test for its allowed values, and what to do about other values.
+/// A field pattern (see [`select_fields`]), a predicate for the allowed values, and the advice shown for a violation.
 type Rule = (&'static str, fn(&Value) -> bool, &'static str);
 
 const REMOVE: &str = "remove it";
@@ -106,11 +106,12 @@ const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
     "seccomp.security.alpha.kubernetes.io/pod",
 ];
 
-/// Receives a rejected field's path, a description of its value, and what to do about it.
+/// A callback that reports a forbidden setting. Takes the field's path, a description of its value, and the advice.
 pub(super) type Reject<'a> = dyn FnMut(&str, &str, &str) + 'a;
 
 impl PodTemplate {
-    /// Calls `reject` for each privileged setting. Also works on an invalid template, whose fields are not hoisted.
+    /// Calls `reject` for each privileged setting. Also works on an invalid template, which has not been through
+    /// `with_spec_fields_hoisted`.
     pub(super) fn find_privileged_settings(&self, reject: &mut Reject<'_>) {
         let path = "spec.podTemplate.spec";
         if let Value::Object(context) = json!(self.security_context) {

@@ -31,7 +31,7 @@ const CONTAINER_REFERENCES: [&str; 4] = [
     "envFrom[].secretRef.name",
 ];
 
-/// The path of a field, and the object name in it.
+/// A spec field that refers to a Kubernetes object, as (field path, object name).
 pub(super) type Reference<'a> = (String, &'a str);
 
 /// Returns an error for each reference that is not an object name. An empty name is accepted: it means "none" where the
@@ -102,7 +102,7 @@ impl EtcdClusterSpec {
 }
 
 impl PodTemplate {
-    /// Expects a template on which [`Self::with_spec_fields_hoisted`] was called.
+    /// Returns the Kubernetes objects that the template refers to. Call [`Self::with_spec_fields_hoisted`] first.
     fn references(&self) -> Vec<Reference<'_>> {
         let (path, spec_path) = ("spec.podTemplate", "spec.podTemplate.spec");
         let class = self.priority_class_name.as_ref();

@@ -39,8 +39,8 @@ impl FromStr for Schedule {
     }
 }
 
-/// Whether `pattern` matches any time in the 14 possible calendars: a leap year or a common year, starting on any day
-/// of the week. In them every date falls on every weekday, and only February has two lengths.
+/// Whether the cron `pattern` ever fires. A year has only 14 possible calendars: leap or common, starting on any
+/// weekday. Across these, every date falls on every weekday, and only February varies in length.
 fn ever_fires(pattern: &CronPattern) -> bool {
     const LEAP_YEAR: i32 = 2024;
     const COMMON_YEAR: i32 = 2025;

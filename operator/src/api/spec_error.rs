@@ -7,7 +7,7 @@ use std::borrow::Borrow;
 
 use crate::error::abbreviate;
 
-/// The number of errors that a list shows. One more entry counts the others.
+/// The maximum number of spec errors shown to the user. The rest are summarized as "and N more errors".
 const MAX_LISTED_ERRORS: usize = 5;
 const MAX_MESSAGE_CHARS: usize = 600;
 
@@ -15,14 +15,14 @@ const MAX_MESSAGE_CHARS: usize = 600;
 pub(crate) struct SpecError {
     /// The user-facing message, which also names the field.
     pub(crate) message: String,
-    /// The number of errors that this entry stands for.
+    /// 1 for an ordinary error, or N for the summary entry "and N more errors".
     count: usize,
     affects_backups: bool,
     affects_pod_template: bool,
 }
 
 impl SpecError {
-    /// `path` is the path of the field, or of an object that contains it, such as `spec.backup`.
+    /// Creates an error for the field at `path`. The path of an enclosing object, such as `spec.backup`, also works.
     pub(crate) fn new(path: &str, message: &str) -> Self {
         Self {
             message: abbreviate(message, MAX_MESSAGE_CHARS),
@@ -32,7 +32,7 @@ impl SpecError {
         }
     }
 
-    /// Returns the error for a spec that was not parsed at all, so that its retention settings are unknown.
+    /// Returns the error for a spec that was not parsed. It affects backups, as their retention settings are unknown.
     pub(super) fn for_unparsed_spec(message: &str) -> Self {
         Self { affects_backups: true, ..Self::new("spec", message) }
     }
@@ -44,7 +44,7 @@ impl SpecError {
         Self::bounded_list(messages.into_iter().map(|message| Self::new(path, &message)))
     }
 
-    /// Returns the first errors, followed by one entry that counts the others.
+    /// Returns the first `MAX_LISTED_ERRORS` errors, and summarizes any others as "and N more errors".
     pub(crate) fn bounded_list(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut list = Vec::new();
         errors.into_iter().for_each(|error| error.add_to(&mut list));
@@ -65,7 +65,7 @@ impl SpecError {
         list.push(self);
     }
 
-    /// Returns the number of errors that were added to `list`, including those that it only counts.
+    /// Returns the number of errors in `list`, including those summarized as "and N more errors".
     pub(super) fn total(list: &[Self]) -> usize {
         list.iter().map(|it| it.count).sum()
     }

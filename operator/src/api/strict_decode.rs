@@ -16,8 +16,8 @@ pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
     }
 }
 
-/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`. Builds
-/// only that path, because one path for every field would take quadratic time under a long key.
+/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`. Paths of other
+/// fields are not built, because that would take quadratic time if a parent key is long.
 fn find_dropped_field(original: &Value, round_tripped: &Value) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,

@@ -81,8 +81,8 @@ impl TenantPolicy {
         );
     }
 
-    /// Checks the store that a restore is about to read. It may come from an EtcdBackup that was read from the API server,
-    /// or that completed before restricted mode was turned on.
+    /// Checks a restore's source store against the policy. The store may come from an EtcdBackup that was never
+    /// checked: one read directly from the API server, or completed before restricted mode was turned on.
     pub(crate) fn check_restore_store(&self, store: &Store, namespace: &str) -> Result<(), String> {
         let mut errors = Vec::new();
         if self.restricted {
@@ -152,7 +152,7 @@ fn add_violation(errors: &mut Vec<SpecError>, path: &str, setting: &str, advice:
     SpecError::new(path, &message).add_to(errors);
 }
 
-/// Returns one spelling for each host: in lower case without a final dot, or the canonical form of an IP address.
+/// Normalizes a host for comparison: lowercases a name and drops its final dot, or canonicalizes an IP address.
 fn normalize_host(host: &str) -> String {
     let host = host.trim().trim_matches(['[', ']']).trim_end_matches('.');
     host.parse::<IpAddr>().map_or_else(|_| host.to_ascii_lowercase(), |it| it.to_string())

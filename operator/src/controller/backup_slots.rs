@@ -16,10 +16,10 @@ use crate::cluster::identity::ClusterKey;
 
 /// How long a backup counts towards the limit. A pod that cannot be scheduled would otherwise keep its slot for hours.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(600);
-/// One namespace may use the number of slots divided by this.
+/// Limits one namespace to a quarter of the slots for concurrent scheduled backups.
 const NAMESPACE_SHARE_DIVISOR: usize = 4;
 
-/// The slots of all clusters of one operator. Clones share them.
+/// The operator-wide slots that limit how many scheduled backups run at once. Clones share the same slots.
 #[derive(Clone)]
 pub(super) struct BackupSlots {
     limit: usize,
@@ -64,7 +64,7 @@ impl BackupSlots {
 }
 
 impl SlotsState {
-    /// Gives the free slots to the first clusters in line, and wakes them, except for the one that is `asking`.
+    /// Gives free slots to the longest-waiting clusters. Queues a reconcile for each, except for the caller, `asking`.
     fn grant_free_slots(&mut self, limit: usize, asking: Option<&ClusterKey>) {
         let Self { taken, line, in_line } = self;
         if taken.len() >= limit {

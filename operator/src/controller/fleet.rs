@@ -20,18 +20,18 @@ use crate::{
     resources::stateful_set::RENDERING_VERSION,
 };
 
-/// Scheduled backups are spread over this much time per cluster, up to `MAX_BACKUP_SPREAD`.
+/// Each cluster adds this much to the window over which scheduled backups start, up to `MAX_BACKUP_SPREAD`.
 const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
 
-/// The longest time between a member's last answer and the creation of its next pod in a rolling restart.
+/// A member that last responded within this time of its new pod's creation counts as healthy until that restart.
 const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
     observed.pods.get(&member.ordinal).is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready)
 }
 
-/// A restart of a healthy member for the new operator release, which is about to be requested.
+/// A pending restart of a healthy member, whose pod is outdated after an operator upgrade.
 pub(super) struct PlannedRestart {
     member: RestartedMember,
     is_slot_new: bool,
@@ -76,8 +76,9 @@ impl ReconcileRound<'_> {
             && !self.desired.fenced.contains(&self.desired.identity.member_name(ordinal))
     }
 
-    /// Finds a member that an earlier leader restarted and that has not come back, and when. Such a member has the new pod template,
-    /// and last answered just before its pod was created. A member that was already broken last answered long before.
+    /// Returns a member that a previous operator process restarted and that is still down, with the restart time. Such
+    /// a member has the new pod template, and last responded just before its pod was created. A member that was already
+    /// broken would have stopped responding much earlier.
     fn find_earlier_restart(&self, observed: &Observed) -> Option<(RestartedMember, Timestamp)> {
         let is_down_since_restart = |ordinal: u32, pod: &PodView| {
             let name = self.desired.identity.member_name(ordinal);
@@ -105,7 +106,7 @@ impl ReconcileRound<'_> {
         Some(PlannedRestart { member, is_slot_new })
     }
 
-    /// Keeps the slot if the restart happened or its drain has begun. A PodDisruptionBudget or a webhook may block it.
+    /// Keeps the rollout slot if the member was restarted or is draining. A PDB or a webhook may block a restart.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
         let is_draining =

@@ -28,7 +28,7 @@ const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 /// The shortest wait for a scheduled backup, in case the wall clock is slightly behind the timer.
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
-/// The delay to which a cluster backs off while none of its members answers. Each attempt holds a slot for seconds.
+/// The maximum requeue delay while no member responds. Each attempt occupies a reconcile slot for seconds.
 const MAX_UNREACHABLE_DELAY: Duration = Duration::from_secs(60);
 
 /// Whether the operator tried to reach members, or a cluster to be joined, and failed.

@@ -51,13 +51,13 @@ const RECONCILE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// In a large fleet, idle clusters are checked at this rate in total, because each check needs new TLS connections. The
-/// kubelet's probes still report a failed member through its pod, which causes a reconcile at once.
+/// The target rate of periodic checks across all idle clusters. It is limited because each opens TLS connections. A
+/// failed member is still noticed at once, because the kubelet's probes change its pod's status.
 const IDLE_CHECKS_PER_SECOND: f64 = 50.0;
-/// With jitter, this stays below the 5 minutes after which an alert says that a cluster is not being reconciled.
+/// The longest interval between idle reconciles. Even with jitter, it is below the 5 minutes at which an alert fires.
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(200);
 
-/// What the controllers of all watched namespaces share while this operator leads.
+/// The state that the controllers of all watched namespaces share while this operator is the leader.
 pub(super) struct LeadershipTerm<'a> {
     pub(super) backend: &'a Backend,
     pub(super) lease: LeaseGuard,
@@ -109,7 +109,7 @@ impl ReconcileContext {
         }
     }
 
-    /// Returns the time between two reconciles of a cluster in `namespace` in which nothing changes.
+    /// Returns the interval between periodic reconciles of an idle cluster in `namespace`.
     pub(super) fn idle_interval(&self, namespace: &str) -> Duration {
         let seconds = self.queue.load_seen_by(namespace) as f64 / IDLE_CHECKS_PER_SECOND;
         let needed = Duration::from_secs_f64(seconds).min(MAX_IDLE_INTERVAL);

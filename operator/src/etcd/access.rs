@@ -18,17 +18,16 @@ pub(crate) const MANAGED_ROLE_PREFIX: &str = "etcd-operator/";
 /// Common name of the client certificate that all applications share.
 pub(crate) const SHARED_CLIENT_USER_NAME: &str = "client";
 
-/// A login needs quorum, and its bcrypt check can take seconds on a member with a low CPU limit.
+/// Timeout for a login, which needs quorum. Its bcrypt check can take seconds on a member with a low CPU limit.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The result of a login with a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoginOutcome {
     /// The login succeeded, or authentication is disabled.
     Admitted,
     /// The user name or the password is wrong.
     Rejected,
-    /// The member did not decide in time, because it is overloaded or has no quorum.
+    /// The login timed out, because the member is overloaded or has no quorum.
     TimedOut,
     /// The login failed for another reason.
     Unknown,
@@ -139,7 +138,7 @@ fn infer_auth_enabled(failed: EtcdCallError) -> Result<bool, EtcdCallError> {
     }
 }
 
-/// A JWT has three parts. A simple token has two: a random prefix and a Raft index.
+/// Whether an auth token is a JWT, which has three parts. etcd's simple token has two: a random prefix and an index.
 fn is_jwt(token: &str) -> bool {
     token.split('.').count() == 3
 }

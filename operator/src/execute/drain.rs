@@ -59,8 +59,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Labels the pods that an earlier release created, and then `target` as drained. Returns a reason to wait until
-    /// the cache shows these labels.
+    /// Sets the serving label on one pod per call: first `true` on other pods that lack it (from an earlier release),
+    /// then `false` on member `target`. Defers the action until the cache shows all of these labels.
     async fn update_serving_labels(&self, target: u32, observed: &Observed) -> StepResult {
         let mut others =
             observed.pods.iter().filter(|(it, pod)| **it != target && !pod.terminating);
@@ -73,8 +73,8 @@ impl Executor<'_> {
         Ok(written.and(Err(DeferReason::Stale("the pod"))))
     }
 
-    /// Puts the members back into the client Service whose drain `plan` no longer needs. A failure must not block the
-    /// plan, and the next reconcile tries again.
+    /// Returns drained members to the client Service if `plan` no longer needs them drained. Failures are only logged,
+    /// so that they do not block the plan; the next reconcile retries.
     pub(crate) async fn undrain_members(&self, plan: &Plan, observed: &Observed) {
         if plan.action.as_ref().and_then(|it| it.member_to_drain(observed)).is_none() {
             self.memory.forget_drain(self.cluster);

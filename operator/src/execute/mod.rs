@@ -269,8 +269,8 @@ impl Executor<'_> {
     }
 }
 
-/// Whether `member` lists the members for which the action was planned. An external member's URL may lead to another
-/// cluster, for which the operator has checked neither the quorum nor its owner's consent.
+/// Whether `member` reports the same member list that the plan was based on. An external member's URL may point to a
+/// different cluster, whose quorum and join permission the operator has not checked.
 async fn has_observed_members(member: &MemberClient, observed: &Observed) -> bool {
     let peers = |members: &[Member]| -> BTreeMap<u64, Vec<String>> {
         members.iter().map(|it| (it.id, it.peer_urls.clone())).collect()

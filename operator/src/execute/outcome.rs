@@ -25,7 +25,6 @@ pub enum ActionOutcome {
     },
 }
 
-/// The reason why an action was deferred.
 #[derive(Debug, thiserror::Error)]
 pub enum DeferReason {
     /// etcd rejected the call or did not respond.

@@ -29,8 +29,8 @@ impl Executor<'_> {
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the PVC").await
     }
 
-    /// Deletes the StatefulSet and leaves its pods running, so that it can be created with a new volume claim template.
-    /// First checks that Kubernetes would accept the new one. A quota does not count, because the deletion frees it.
+    /// Deletes the StatefulSet but not its pods, so that it can be recreated with a new volume claim template. First
+    /// checks that Kubernetes would accept the new one, ignoring quota errors, because the deletion frees quota.
     pub(super) async fn orphan_stateful_set(&self, seen: ObservedVersion<'_>) -> StepResult {
         let (desired, name) = (self.desired, self.desired.identity.name.clone());
         let next = stateful_set::stateful_set(desired, desired.size, &desired.storage_size);

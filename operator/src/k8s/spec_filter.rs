@@ -38,7 +38,7 @@ pub(crate) struct OverLimitSpec {
 }
 
 impl OverLimitSpec {
-    /// Returns the description in `spec`, if the filter has replaced that spec.
+    /// Parses the placeholder that the filter puts in place of an oversized spec. Returns `None` for a normal `spec`.
     pub(crate) fn from_spec(spec: &Value) -> Option<Self> {
         Self::deserialize(spec.get(OVER_LIMIT_FIELD)?).ok()
     }
@@ -115,7 +115,7 @@ struct StringScanner {
 }
 
 impl StringScanner {
-    /// Longer than every key that the filter looks for.
+    /// How many bytes of each JSON string are kept. This is longer than any key that the filter looks for.
     const KEPT_BYTES: usize = 16;
 
     /// Returns whether `byte` belongs to a string, including its quotes.
@@ -141,7 +141,7 @@ impl StringScanner {
     }
 }
 
-/// A value that is held back until its end, when the filter knows whether it is within the limits.
+/// A JSON value that the filter buffers until it ends, because only then is it known to be within the limits.
 #[derive(Default)]
 struct HeldValue {
     is_spec: bool,

@@ -36,8 +36,8 @@ pub(crate) struct TenancyFlags {
     /// cert-manager issuers that specs may use in restricted mode, as NAME, KIND/NAME or Issuer/*, separated by commas.
     #[arg(long, env = "ALLOWED_ISSUERS", value_delimiter = ',', value_parser = parse_issuer)]
     allowed_issuers: Vec<String>,
-    /// Hosts outside its own namespace that a cluster may join, as HOST or *.SUFFIX, separated by commas. Without this
-    /// flag and --restricted, any host is allowed.
+    /// Hosts that spec.bootstrap.join may point to outside the cluster's own namespace, as HOST or *.SUFFIX, separated
+    /// by commas. If neither this flag nor --restricted is set, any host is allowed.
     #[arg(long, env = "ALLOWED_JOIN_TARGETS", value_delimiter = ',', value_parser = parse_join_target)]
     allowed_join_targets: Vec<String>,
     /// Run as the shard with this name, which manages only the clusters that its selectors match. Its Lease is
@@ -53,8 +53,8 @@ pub(crate) struct TenancyFlags {
     /// Number of clusters that may restart members at the same time after an operator upgrade. Defaults to 4.
     #[arg(long, env = "ROLLOUT_WIDTH", value_parser = parse_count)]
     rollout_width: Option<usize>,
-    /// Halt that rollout when this many clusters have a restarted member that is not ready after five minutes. Defaults
-    /// to 1.
+    /// After an operator upgrade, stop restarting further clusters once this many have a restarted member that is not
+    /// ready after five minutes. Defaults to 1.
     #[arg(long, env = "ROLLOUT_MAX_FAILURES", value_parser = parse_count)]
     rollout_max_failures: Option<usize>,
     /// Number of scheduled backups that may run at the same time. One namespace gets at most a quarter. Defaults to 64.

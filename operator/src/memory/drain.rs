@@ -1,4 +1,4 @@
-//! How far the drain of a member has come. An operator that loses this state waits again from the start.
+//! Tracks the removal of a member from the client Service (a drain). If this state is lost, the wait starts over.
 
 use tokio::time::Instant;
 

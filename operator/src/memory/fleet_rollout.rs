@@ -30,7 +30,7 @@ const IDLE_SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct RolloutLimits {
     /// The number of clusters that may restart members at the same time.
     pub width: usize,
-    /// The number of clusters with a failed restart at which no further cluster starts.
+    /// The rollout halts once this many clusters have a member that did not recover from its restart.
     pub max_failures: usize,
 }
 
@@ -51,7 +51,7 @@ struct RolloutSlot {
     restarted: Option<RestartedMember>,
     /// When the slot was taken, or when `restarted` last changed.
     since: Instant,
-    /// How long the member had already been down when an earlier leader's restart was recognized.
+    /// If a previous operator process restarted the member: how long it had been down when this process noticed.
     earlier_downtime: Duration,
     is_logged: bool,
 }
@@ -72,7 +72,7 @@ impl RolloutSlot {
     }
 }
 
-/// The rollout slots of all clusters of one operator. Clones share them.
+/// The slots that limit how many clusters restart members after an operator upgrade. Clones share the same slots.
 #[derive(Clone, Default)]
 pub(crate) struct FleetRollout {
     limits: RolloutLimits,
@@ -133,7 +133,7 @@ impl FleetRollout {
         self.lock().insert(cluster.clone(), RolloutSlot::new(member));
     }
 
-    /// Records a restart by an earlier leader, after which `member` has been down for `downtime`.
+    /// Records that a previous operator process restarted `member`, which has now been down for `downtime`.
     pub(crate) fn adopt_restart(
         &self,
         cluster: &ClusterKey,

@@ -12,7 +12,7 @@ pub(crate) fn read_join_secret(secret: &Secret) -> Result<JoinCredentials, Inval
     JoinCredentials::parse(|key| secret_bytes(secret, key))
 }
 
-/// Reads the copy from the cluster's TLS Secret. It is empty if the cluster has not joined with a Secret.
+/// Reads the join credentials stored in the cluster's TLS Secret. They are empty if no join Secret was used.
 pub(crate) fn read_copy(secret: &Secret) -> JoinCredentials {
     let bundle = |key| split_pem_bundle(&secret_text(secret, key).unwrap_or_default());
     let login = secret_text(secret, "join-username").zip(secret_text(secret, "join-password"));
@@ -29,7 +29,7 @@ pub(crate) fn read_copy(secret: &Secret) -> JoinCredentials {
     }
 }
 
-/// Adds `copy` to the `rendered` TLS Secret, which is created, or merged into `live`. A null deletes a key of `live`.
+/// Adds the join credentials `copy` to the `rendered` TLS Secret. Sets obsolete keys of `live` to null to delete them.
 pub(crate) fn add_copy(rendered: &mut Value, copy: &JoinCredentials, live: Option<&Secret>) {
     let bundle = |all: &[String]| (!all.is_empty()).then(|| all.concat());
     let (client, signer) = (copy.client.as_ref(), copy.cas.peer_signer.as_ref());

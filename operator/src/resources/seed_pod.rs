@@ -91,7 +91,7 @@ impl InitialCluster {
         Self { members, token }
     }
 
-    /// The cluster that a restore creates for a new EtcdCluster.
+    /// Returns the initial membership of a new EtcdCluster that is restored from a backup.
     pub(crate) fn from_restore(identity: &ClusterIdentity, backup: &str) -> Self {
         Self { members: 1, token: identity.restore_cluster_token(backup, None) }
     }

@@ -81,7 +81,7 @@ pub fn client_service(desired: &Desired) -> Value {
     service
 }
 
-/// Renders the client Service without the pods that the operator is draining.
+/// Renders the client Service with a selector that excludes the pods that the operator is draining.
 pub(crate) fn draining_client_service(desired: &Desired) -> Value {
     let mut service = client_service(desired);
     service["spec"]["selector"][SERVING_LABEL] = json!("true");

@@ -110,8 +110,8 @@ pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec
 /// that an earlier release rejected nor the adoption of a deleted cluster's PVCs starts a replacement.
 pub const REPLACEABLE_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
-/// The PVC annotation with the StorageClass and size that the operator asked for. If an admission webhook has changed
-/// them, another PVC would turn out the same, so the operator does not replace this one.
+/// The PVC annotation with the StorageClass and size that the operator requested. If an admission webhook changed those
+/// values, the operator keeps the PVC, because the webhook would change a replacement in the same way.
 pub(crate) const CREATED_FOR_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
 /// Returns the value of [`CREATED_FOR_ANNOTATION`].

@@ -39,7 +39,7 @@ pub enum UnpackError {
          or upload the extracted snapshot", .0 >> 20
     )]
     TooLarge(u64),
-    /// A zip archive holds this number of files.
+    /// The zip archive does not contain exactly one file. Holds the actual number of files.
     #[error("the zip archive has {0} files instead of one: upload the extracted snapshot")]
     NotOneFile(usize),
     #[error("the zip archive cannot be read ({0}): upload the extracted snapshot")]

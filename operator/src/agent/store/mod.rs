@@ -42,7 +42,6 @@ pub enum StoreError {
     /// The pod's ServiceAccount has no workload identity at the store's cloud provider.
     #[error("the store's ServiceAccount has no workload identity for {0}")]
     NoIdentity(&'static str),
-    /// An Azure store uses a ServiceAccount but does not set `account`.
     #[error(
         "the Azure store has a serviceAccountName but no account: set `account` to the name of the storage account"
     )]

@@ -48,7 +48,7 @@ impl<'a> JoinSettings<'a> {
         self.secret.is_some() && self.has_external_members
     }
 
-    /// Whether certificates issued from `credentials` would cut the members off from the joined cluster's members.
+    /// Whether `credentials` lacks the peer CAs that this cluster's members need to talk to the external members.
     fn lacks_peer_cas(&self, credentials: &JoinCredentials) -> bool {
         let needs_them = self.is_bootstrapped && self.is_guest && self.has_peer_tls;
         needs_them && credentials.cas.peers.is_empty()
@@ -63,7 +63,7 @@ impl<'a> JoinSettings<'a> {
         cas
     }
 
-    /// Returns a reminder while members accept the joined cluster's client certificates and the user has not chosen so.
+    /// Returns a warning if members trust the joined cluster's client CA and `trustJoinedCAForClients` is unset.
     pub(super) fn client_ca_advice(&self, credentials: &JoinCredentials) -> Option<String> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
@@ -78,7 +78,7 @@ impl<'a> JoinSettings<'a> {
 }
 
 impl CertificateReconciler<'_> {
-    /// Returns the credentials that replace the stored `copy`, and the reason why the join cannot begin, if there is one.
+    /// Returns the join credentials to store in place of `copy`, and any problem that keeps the join from starting.
     pub(super) async fn next_join_credentials(
         &self,
         copy: &JoinCredentials,

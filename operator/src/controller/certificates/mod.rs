@@ -41,10 +41,10 @@ use join::JoinSettings;
 
 /// Interval between reconciles of certificates whose Secrets are all watched, and that need no renewal in that time.
 const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// The Secrets of a cluster without EtcdUsers: the CAs, the members' certificates, and the shared client certificate.
+/// The number of TLS Secrets, not counting EtcdUsers: the CAs, the members' certificates and the client certificate.
 const SECRETS_PER_CLUSTER: usize = 3;
 
-/// A reconcile reads every Secret. With more Secrets than this, retries slow down to one second per Secret.
+/// Above this many Secrets, the retry delay is one second per Secret, because each retry reads all of them.
 const MANY_SECRETS_THRESHOLD: usize = 10;
 
 /// How soon the certificates need another reconcile.
@@ -52,9 +52,9 @@ const MANY_SECRETS_THRESHOLD: usize = 10;
 enum Stability {
     /// A rotation is in progress, or there is a problem.
     Unsettled,
-    /// Nothing is to do now, but a step is due soon, or a certificate comes from a Secret that is not watched.
+    /// Up to date, but polling is needed: a rotation step is due soon, or a certificate's Secret is not watched.
     Settled,
-    /// Nothing changes within [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of the operator's Secrets does.
+    /// Up to date for at least [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of the operator's Secrets changes.
     Lasting,
 }
 
@@ -163,7 +163,7 @@ async fn reconcile_certs_unless_cached(
     Ok(found)
 }
 
-/// Hashes everything whose change makes cached certificates outdated.
+/// Hashes the inputs of the certificate reconcile. A different hash invalidates the cached certificates.
 fn hash_certificate_inputs(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
@@ -356,7 +356,7 @@ impl CertificateReconciler<'_> {
         }
     }
 
-    /// Returns the initial certificates, or those that follow `before`.
+    /// Returns the certificates one rotation step after `before`, or issues the initial ones if `before` is `None`.
     async fn next_certificates(
         &self,
         before: Option<&ActiveCertificates>,
@@ -510,7 +510,7 @@ impl CertificateReconciler<'_> {
             let target = render::ca_secret(self.desired, next);
             self.create_or_update(kept.as_ref(), target).await?;
         }
-        let damaged = || format!("Secret {} is damaged: the cluster's CAs cannot be read from it", identity.ca_secret_name());
+        let damaged = || format!("the CA Secret {} is damaged", identity.ca_secret_name());
         next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
     }
 

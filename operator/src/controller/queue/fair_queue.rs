@@ -89,7 +89,7 @@ struct NamespaceQueue {
 }
 
 impl NamespaceQueue {
-    /// Returns this namespace's place among all namespaces, or `None` if it has nothing that may start.
+    /// Returns the namespace's sort key (running reconciles, oldest ticket), or `None` if it cannot start a reconcile.
     fn rank(&self, priority: Priority) -> Option<(usize, Ticket)> {
         let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
         let has_room = self.running.has_room(priority, MAX_RUNNING_PER_NAMESPACE);
@@ -209,14 +209,14 @@ impl FairQueue {
         self.clusters.len()
     }
 
-    /// The number of clusters there would be if every namespace had as many as `namespace`, but no more than there are.
-    /// An interval derived from it is not lengthened by the clusters of a larger namespace.
+    /// Returns the cluster count of `namespace` times the number of namespaces, capped at the total cluster count. Idle
+    /// intervals are based on this value, so that a large namespace does not slow the checks of a small one.
     pub(super) fn load_seen_by(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())
     }
 
-    /// The number of clusters that are due and have no slot, and since when the first of them has been waiting.
+    /// Returns how many clusters are waiting for a reconcile slot, and when the longest wait began.
     pub(super) fn backlog(&self) -> (usize, Option<Instant>) {
         (self.waiting_since.len(), self.waiting_since.values().next().copied())
     }

@@ -58,7 +58,7 @@ impl WorkQueue {
         self.lock().cluster_count()
     }
 
-    /// See [`FairQueue::load_seen_by`].
+    /// Returns the cluster count that sets the idle interval in `namespace`. See [`FairQueue::load_seen_by`].
     pub(super) fn load_seen_by(&self, namespace: &str) -> usize {
         self.lock().load_seen_by(namespace)
     }

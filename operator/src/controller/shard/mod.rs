@@ -53,13 +53,13 @@ pub struct ShardSelectors {
     pub namespaces: Option<Selector>,
 }
 
-/// What this operator has to do with a cluster.
+/// Whether this operator shard should manage, claim, release or ignore a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ownership {
     Manage,
     /// Another shard manages the cluster.
     Ignore,
-    /// This operator may not manage the cluster, and no other operator is known to.
+    /// This operator must not manage the cluster, and it knows of no other shard that does.
     Unmanaged,
     Release,
     Claim,
@@ -82,7 +82,7 @@ pub(super) struct Shard {
 struct ShardState {
     /// For each cluster with work in progress outside its reconcile, a counter of the [`WorkPermit`]s.
     permits: BTreeMap<ClusterKey, usize>,
-    /// For each cluster whose release was sent, the cached `resourceVersion` that the release makes outdated.
+    /// The clusters that this shard is releasing, each with its cached `resourceVersion` from before the release.
     releasing: BTreeMap<ClusterKey, Option<String>>,
     pruned_at: Option<Instant>,
 }
@@ -165,7 +165,7 @@ impl Shard {
         self.clusters.get(&ObjectRef::new(name).within(namespace))
     }
 
-    /// Drops the record of a release once the cache shows its result.
+    /// Forgets that this shard was releasing the cluster. Call it once the cache shows the new `status.shardLease`.
     pub(super) fn forget_release(&self, key: &ClusterKey) {
         self.lock().releasing.remove(key);
     }
@@ -193,7 +193,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Whether the API server recently dropped a claim, because the installed CRD lacks `status.shardLease`.
+    /// Whether the API server recently pruned `status.shardLease` from a write, because the installed CRD lacks it.
     fn is_crd_outdated(&self) -> bool {
         self.lock().pruned_at.is_some_and(|at| at.elapsed() < OUTDATED_CRD_RETRY_DELAY)
     }

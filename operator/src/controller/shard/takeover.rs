@@ -30,11 +30,11 @@ use crate::{
 };
 
 const PENDING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A wait of this length is logged. A running shard normally releases a cluster within seconds.
+/// How long to wait for another shard to release a cluster before logging a warning. It normally takes seconds.
 const LONG_WAIT_THRESHOLD: Duration = Duration::from_secs(60);
 const MAX_CONCURRENT_CLAIMS: usize = 16;
 
-/// The selected clusters that other shards still hold, by the Lease of those shards.
+/// The clusters that match this shard's selectors but still belong to other shards, keyed by the owner's Lease.
 #[derive(Default)]
 pub(super) struct PendingTakeovers {
     clusters: Mutex<BTreeMap<String, BTreeSet<ClusterKey>>>,

@@ -214,7 +214,7 @@ impl<'a> WatchBuilder<'a> {
         events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
     }
 
-    /// Returns the cache of EtcdClusters, with all clusters of a namespace in the group `""`.
+    /// Watches EtcdClusters and returns their cache. It is indexed only by namespace, so the group key is always `""`.
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
         let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
         let (mut triggers, policy) =

@@ -17,7 +17,7 @@ use crate::cluster::identity::ClusterKey;
 /// For each cluster, the hashes of its Secrets' names and `resourceVersion`s.
 type VersionsByCluster = BTreeMap<ClusterKey, BTreeMap<u64, u64>>;
 
-/// Summarizes the Secrets of one cluster.
+/// The number of a cluster's Secrets, and a hash of their names and `resourceVersion`s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(in crate::controller) struct SecretsDigest {
     pub(in crate::controller) count: usize,
@@ -30,7 +30,7 @@ pub(in crate::controller) struct SecretVersions(Arc<Mutex<SecretVersionsState>>)
 #[derive(Default)]
 struct SecretVersionsState {
     current: VersionsByCluster,
-    /// The part of a list that has arrived so far.
+    /// The versions received so far while the watch is listing the Secrets.
     listed: VersionsByCluster,
     /// Whether the API server has denied the watch since the last event.
     is_outdated: bool,

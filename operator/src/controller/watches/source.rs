@@ -33,7 +33,7 @@ const DENIED_RETRY_DELAY: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Need {
     Required,
-    /// The role or the CRDs of an earlier release may not allow the watch. That does not make the operator unready.
+    /// The operator stays ready if the watch is unavailable, as with the RBAC role or CRDs of an earlier release.
     Optional,
     /// The cache only saves requests, and never affects readiness.
     Shortcut,

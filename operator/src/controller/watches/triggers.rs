@@ -19,7 +19,7 @@ const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 /// Requests the reconciles for the events of one watch.
 pub(super) struct Triggers {
     queue: WorkQueue,
-    /// The priority of a change to a single object.
+    /// The queue priority of a reconcile that is triggered by a change to one object, as opposed to a relist.
     priority: Priority,
     listed: BTreeSet<ClusterKey>,
 }

@@ -84,7 +84,7 @@ pub(crate) enum InvalidJoinSecret {
 }
 
 impl JoinCredentials {
-    /// Validates the join Secret, whose values `value` returns by key.
+    /// Parses and validates the join Secret. `value` looks up one key of the Secret.
     pub(crate) fn parse<'a>(
         value: impl Fn(&str) -> Option<&'a [u8]>,
     ) -> Result<Self, InvalidJoinSecret> {
@@ -126,8 +126,8 @@ impl JoinCredentials {
         if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
     }
 
-    /// Returns what members still need once the external members have left: no key and no password. `trusted_peers` are
-    /// the peer CAs that members trust now.
+    /// Returns a copy with only CA certificates, and no private key or password, for use after the external members
+    /// have left. Keeps only the peer CAs in `trusted_peers`, which members currently trust.
     pub(crate) fn without_secrets(&self, trusted_peers: &[String]) -> Self {
         let former = self.cas.peers.iter().chain(&self.former_peer_cas);
         Self {
@@ -137,8 +137,8 @@ impl JoinCredentials {
         }
     }
 
-    /// Returns these credentials after the user has edited the Secret to `edited` while external members exist. The edit
-    /// cannot bring back CAs whose members have left, and cannot withdraw a CA that members or clients depend on.
+    /// Merges the user's `edited` join Secret into these credentials. An edit never removes a CA, because members or
+    /// clients may depend on it. It also cannot restore the CAs of external members that have left.
     pub(crate) fn updated_from(&self, edited: Self) -> Self {
         let mut cas = self.cas.clone();
         if !cas.peers.is_empty() {
@@ -211,7 +211,7 @@ pub(super) fn extend_without_duplicates(all: &mut Vec<String>, more: &[String]) 
     }
 }
 
-/// Pairs `key_pem` with the one of `certificates` that it belongs to.
+/// Finds the certificate in `certificates` that matches the private key `key_pem`, and returns the pair.
 fn find_pair(
     certificates: &[String],
     key_pem: &str,
@@ -231,17 +231,17 @@ pub(super) fn with_intermediate(mut leaf: CertKeyPair, signer: &CertKeyPair) -> 
     leaf
 }
 
-/// The operator's means to connect to the members of a joined cluster.
+/// The TLS clients and credentials with which the operator connects to the external members of a joined cluster.
 #[derive(Clone, Default)]
 pub struct ExternalAccess {
-    /// The client for their client URLs.
+    /// The TLS client for the external members' client URLs.
     pub(crate) tls: Option<TlsClient>,
-    /// A client that connects to their peer URLs as this cluster's members do.
+    /// The TLS client for the external members' peer URLs. It connects in the same way as this cluster's members.
     pub(crate) peer_tls: Option<TlsClient>,
     pub(crate) login: Option<PasswordLogin>,
     /// Whether the joined cluster's CA signs this cluster's peer certificates.
     pub(crate) has_peer_signer: bool,
-    /// Differs between credentials, so that a pooled connection is never used with other ones.
+    /// Identifies the credentials, so that a pooled connection is never reused with different credentials.
     pub(crate) fingerprint: String,
     /// Why the join Secret cannot be used.
     pub(crate) problem: Option<String>,
