@@ -10,19 +10,19 @@ use serde_json::{Map, Value, json};
 use super::{PodTemplate, field_selector::select_fields};
 
 /// A field pattern (see [`select_fields`]), a predicate for the allowed values, and the advice shown for a violation.
-type Rule = (&'static str, fn(&Value) -> bool, &'static str);
+type FieldRule = (&'static str, fn(&Value) -> bool, &'static str);
 
 const REMOVE: &str = "remove it";
 const USE_CONFINED_PROFILE: &str = "use RuntimeDefault or Localhost";
 
-const POD_RULES: [Rule; 4] = [
+const POD_RULES: [FieldRule; 4] = [
     ("hostNetwork", is_false, REMOVE),
     ("hostPID", is_false, REMOVE),
     ("hostIPC", is_false, REMOVE),
     ("nodeName", is_empty, "use nodeSelector or affinity"),
 ];
 
-const CONTAINER_RULES: [Rule; 11] = [
+const CONTAINER_RULES: [FieldRule; 11] = [
     ("ports[].hostPort", |it| *it == 0, REMOVE),
     ("livenessProbe.httpGet.host", is_empty, REMOVE),
     ("livenessProbe.tcpSocket.host", is_empty, REMOVE),
@@ -37,7 +37,7 @@ const CONTAINER_RULES: [Rule; 11] = [
 ];
 
 /// The rules for the security context of the pod and of each container.
-const SECURITY_CONTEXT_RULES: [Rule; 13] = [
+const SECURITY_CONTEXT_RULES: [FieldRule; 13] = [
     ("privileged", is_false, REMOVE),
     ("allowPrivilegeEscalation", is_false, "set it to false"),
     ("runAsUser", |it| it.as_i64().is_some_and(|id| id > 0), "choose a user other than root"),
@@ -107,12 +107,12 @@ const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
 ];
 
 /// A callback that reports a forbidden setting. Takes the field's path, a description of its value, and the advice.
-pub(super) type Reject<'a> = dyn FnMut(&str, &str, &str) + 'a;
+pub(super) type RejectFn<'a> = dyn FnMut(&str, &str, &str) + 'a;
 
 impl PodTemplate {
     /// Calls `reject` for each privileged setting. Also works on an invalid template, which has not been through
     /// `with_spec_fields_hoisted`.
-    pub(super) fn find_privileged_settings(&self, reject: &mut Reject<'_>) {
+    pub(super) fn find_privileged_settings(&self, reject: &mut RejectFn<'_>) {
         let path = "spec.podTemplate.spec";
         if let Value::Object(context) = json!(self.security_context) {
             let path = "spec.podTemplate.securityContext";
@@ -153,7 +153,7 @@ impl PodTemplate {
     }
 }
 
-fn check_rules(object: &Map<String, Value>, path: &str, rules: &[Rule], reject: &mut Reject<'_>) {
+fn check_rules(object: &Map<String, Value>, path: &str, rules: &[FieldRule], reject: &mut RejectFn<'_>) {
     for &(pattern, is_allowed, advice) in rules {
         for (path, value) in select_fields(object, path, pattern) {
             if !is_allowed(value) {
@@ -163,13 +163,13 @@ fn check_rules(object: &Map<String, Value>, path: &str, rules: &[Rule], reject: 
     }
 }
 
-fn check_security_context(owner: &Map<String, Value>, path: &str, reject: &mut Reject<'_>) {
+fn check_security_context(owner: &Map<String, Value>, path: &str, reject: &mut RejectFn<'_>) {
     if let Some(Value::Object(context)) = owner.get("securityContext") {
         check_rules(context, &format!("{path}.securityContext"), &SECURITY_CONTEXT_RULES, reject);
     }
 }
 
-fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut Reject<'_>) {
+fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut RejectFn<'_>) {
     for (path, volume) in select_fields(pod, path, "volumes[]") {
         let fields = volume.as_object().into_iter().flatten();
         let mut types = fields.filter(|(name, value)| *name != "name" && !value.is_null());
@@ -183,14 +183,14 @@ fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut Reject<
 /// Returns the first strategic merge patch directive. Validation accepts one with an empty value, such as
 /// `$retainKeys: []`, which could remove the operator's own security settings in a patch.
 fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
-    fn find_in_value(value: &Value) -> Option<&String> {
+    fn find_directive_in_value(value: &Value) -> Option<&String> {
         match value {
             Value::Object(fields) => find_patch_directive(fields),
-            Value::Array(items) => items.iter().find_map(find_in_value),
+            Value::Array(items) => items.iter().find_map(find_directive_in_value),
             _ => None,
         }
     }
-    object.keys().find(|it| it.starts_with('$')).or_else(|| object.values().find_map(find_in_value))
+    object.keys().find(|it| it.starts_with('$')).or_else(|| object.values().find_map(find_directive_in_value))
 }
 
 fn is_false(value: &Value) -> bool {

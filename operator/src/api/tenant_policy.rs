@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     EtcdBackup, EtcdCluster, IssuerReference, SpecError, Store, field_selector::select_fields,
-    pod_security::Reject, references::Reference,
+    pod_security::RejectFn, references::Reference,
 };
 
 const CERT_MANAGER_GROUP: &str = "cert-manager.io";
@@ -37,7 +37,7 @@ impl TenantPolicy {
         let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
         let spec = &mut cluster.spec;
         let mut errors = std::mem::take(&mut spec.refused);
-        let reject: &mut Reject<'_> =
+        let reject: &mut RejectFn<'_> =
             &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
         spec.pod_template.find_privileged_settings(reject);
         for field in ["serviceAccountName", "serviceAccount"] {
@@ -54,7 +54,7 @@ impl TenantPolicy {
             reject("spec.clientService.spec.externalIPs", "is set", advice);
         }
         let issuer = spec.tls.as_ref().and_then(|it| it.issuer_ref.as_ref());
-        if let Some(IssuerReference { kind, name, .. }) = issuer.filter(|it| !self.lists_issuer(it))
+        if let Some(IssuerReference { kind, name, .. }) = issuer.filter(|it| !self.is_issuer_allowed(it))
         {
             let advice = format!(
                 "remove it, or ask the operator's administrator to add {kind}/{name} to \
@@ -72,7 +72,7 @@ impl TenantPolicy {
         let Some(store) = backup.spec.store.as_ref().filter(|_| self.restricted) else { return };
         let namespace = backup.metadata.namespace.as_deref().unwrap_or_default();
         let errors = &mut backup.spec.refused;
-        let reject: &mut Reject<'_> =
+        let reject: &mut RejectFn<'_> =
             &mut |path, setting, advice| add_violation(errors, path, setting, advice);
         self.check_service_accounts(
             store.service_account_references("spec.store"),
@@ -86,7 +86,7 @@ impl TenantPolicy {
     pub(crate) fn check_restore_store(&self, store: &Store, namespace: &str) -> Result<(), String> {
         let mut errors = Vec::new();
         if self.restricted {
-            let reject: &mut Reject<'_> =
+            let reject: &mut RejectFn<'_> =
                 &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
             self.check_service_accounts(
                 store.service_account_references("the backup's store"),
@@ -115,7 +115,7 @@ impl TenantPolicy {
         &self,
         references: Vec<Reference<'_>>,
         namespace: &str,
-        reject: &mut Reject<'_>,
+        reject: &mut RejectFn<'_>,
     ) {
         for (path, name) in references {
             let is_listed = |entry: &String| match entry.split_once('/') {
@@ -133,7 +133,7 @@ impl TenantPolicy {
         }
     }
 
-    fn lists_issuer(&self, issuer: &IssuerReference) -> bool {
+    fn is_issuer_allowed(&self, issuer: &IssuerReference) -> bool {
         self.allowed_issuers.iter().any(|entry| match entry.split_once('/') {
             // In another API group, a kind of the same name may be cluster-scoped.
             Some((kind, "*")) => {

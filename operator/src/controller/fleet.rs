@@ -59,11 +59,11 @@ impl ReconcileRound<'_> {
             Some(member) if has_recovered(&member, observed) => {
                 rollout.record_recovery(&key, needs_slot)
             }
-            Some(member) if self.should_run(member.ordinal) => {}
+            Some(member) if self.should_member_run(member.ordinal) => {}
             None if needs_slot => {
                 if let Some((member, restarted)) = self.find_earlier_restart(observed) {
                     let downtime = now.duration_since(restarted).try_into().unwrap_or_default();
-                    rollout.adopt_restart(&key, member, downtime);
+                    rollout.record_inherited_restart(&key, member, downtime);
                 }
             }
             _ => rollout.release(&key),
@@ -71,7 +71,7 @@ impl ReconcileRound<'_> {
         needs_slot
     }
 
-    fn should_run(&self, ordinal: u32) -> bool {
+    fn should_member_run(&self, ordinal: u32) -> bool {
         ordinal < self.desired.size
             && !self.desired.fenced.contains(&self.desired.identity.member_name(ordinal))
     }
@@ -89,7 +89,7 @@ impl ReconcileRound<'_> {
         let (ordinal, pod) = observed.pods.iter().find(|(ordinal, pod)| {
             pod.template.as_ref() == Some(&self.desired.template_hash)
                 && !pod.ready
-                && self.should_run(**ordinal)
+                && self.should_member_run(**ordinal)
                 && is_down_since_restart(**ordinal, pod) == Some(true)
         })?;
         Some((RestartedMember { ordinal: *ordinal, old_pod_uid: String::new() }, pod.created?))

@@ -76,7 +76,7 @@ impl ReconcileRound<'_> {
         outcome: &ActionOutcome,
         observed: &Observed,
     ) -> NextRoundTiming {
-        let (context, longest) = (self.context, self.longest_delay(observed));
+        let (context, longest) = (self.context, self.max_requeue_delay(observed));
         let what = match (outcome, &plan.waiting) {
             (ActionOutcome::Done(_), _) => {
                 context.memory.reset_backoff(self.cluster);
@@ -107,7 +107,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Returns the longest time until the next reconcile, if no watch event comes first.
-    fn longest_delay(&self, observed: &Observed) -> Duration {
+    fn max_requeue_delay(&self, observed: &Observed) -> Duration {
         let (shortest, idle) = (
             self.context.options.look_every,
             self.context.idle_interval(&self.desired.identity.namespace),

@@ -111,7 +111,7 @@ impl ReconcileContext {
 
     /// Returns the interval between periodic reconciles of an idle cluster in `namespace`.
     pub(super) fn idle_interval(&self, namespace: &str) -> Duration {
-        let seconds = self.queue.load_seen_by(namespace) as f64 / IDLE_CHECKS_PER_SECOND;
+        let seconds = self.queue.effective_fleet_size(namespace) as f64 / IDLE_CHECKS_PER_SECOND;
         let needed = Duration::from_secs_f64(seconds).min(MAX_IDLE_INTERVAL);
         if needed <= self.options.look_every {
             return self.options.look_every;

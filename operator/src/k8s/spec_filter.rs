@@ -83,7 +83,7 @@ pub fn with_spec_filter(client: &Client) -> Client {
 
 /// The JSON keys that lead to a spec or to `managedFields`. The root and array elements count as `Other`.
 #[derive(Clone, Copy, Default)]
-enum Key {
+enum JsonKey {
     Items,
     Object,
     Metadata,
@@ -93,7 +93,7 @@ enum Key {
     Other,
 }
 
-impl Key {
+impl JsonKey {
     fn from_name(name: &[u8]) -> Self {
         match name {
             b"items" => Self::Items,
@@ -143,14 +143,14 @@ impl StringScanner {
 
 /// A JSON value that the filter buffers until it ends, because only then is it known to be within the limits.
 #[derive(Default)]
-struct HeldValue {
+struct BufferedJsonValue {
     is_spec: bool,
     text: Vec<u8>,
     depth: usize,
     measured: OverLimitSpec,
 }
 
-impl HeldValue {
+impl BufferedJsonValue {
     fn push(&mut self, byte: u8, is_in_string: bool) {
         match byte {
             b'{' | b'[' if !is_in_string => self.depth += 1,
@@ -180,10 +180,10 @@ impl HeldValue {
 struct SpecFilter {
     strings: StringScanner,
     /// For each open object or array, the key under which it appears.
-    path: Vec<Key>,
+    path: Vec<JsonKey>,
     /// The key of the value that is being read.
-    key: Key,
-    held: Option<HeldValue>,
+    key: JsonKey,
+    held: Option<BufferedJsonValue>,
 }
 
 impl SpecFilter {
@@ -203,25 +203,25 @@ impl SpecFilter {
             }
             output.push(byte);
             if !is_in_string {
-                self.follow_structure(byte);
+                self.track_json_path(byte);
             }
         }
         output.into()
     }
 
-    fn follow_structure(&mut self, byte: u8) {
+    fn track_json_path(&mut self, byte: u8) {
         match byte {
             b'{' | b'[' => self.path.push(std::mem::take(&mut self.key)),
             b'}' | b']' => {
                 self.path.pop();
-                self.key = Key::Other;
+                self.key = JsonKey::Other;
             }
             b':' => {
-                self.key = Key::from_name(&self.strings.start);
-                let is_spec = matches!(self.key, Key::Spec);
+                self.key = JsonKey::from_name(&self.strings.start);
+                let is_spec = matches!(self.key, JsonKey::Spec);
                 self.held = self
                     .is_at_filtered_value()
-                    .then(|| HeldValue { is_spec, ..HeldValue::default() });
+                    .then(|| BufferedJsonValue { is_spec, ..BufferedJsonValue::default() });
             }
             _ => {}
         }
@@ -229,12 +229,12 @@ impl SpecFilter {
 
     fn is_at_filtered_value(&self) -> bool {
         let within_resource = match self.path.as_slice() {
-            [_, Key::Items, _, rest @ ..] | [_, Key::Object, rest @ ..] | [_, rest @ ..] => rest,
+            [_, JsonKey::Items, _, rest @ ..] | [_, JsonKey::Object, rest @ ..] | [_, rest @ ..] => rest,
             [] => return false,
         };
         matches!(
             (within_resource, self.key),
-            ([], Key::Spec) | ([Key::Metadata], Key::ManagedFields)
+            ([], JsonKey::Spec) | ([JsonKey::Metadata], JsonKey::ManagedFields)
         )
     }
 }

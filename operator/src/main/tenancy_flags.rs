@@ -31,7 +31,7 @@ pub(crate) struct TenancyFlags {
     restricted: bool,
     /// ServiceAccounts other than `default` that specs may use in restricted mode, as NAME or NAMESPACE/NAME, separated
     /// by commas.
-    #[arg(long, env = "ALLOWED_SERVICE_ACCOUNTS", value_delimiter = ',', value_parser = parse_account)]
+    #[arg(long, env = "ALLOWED_SERVICE_ACCOUNTS", value_delimiter = ',', value_parser = parse_service_account)]
     allowed_service_accounts: Vec<String>,
     /// cert-manager issuers that specs may use in restricted mode, as NAME, KIND/NAME or Issuer/*, separated by commas.
     #[arg(long, env = "ALLOWED_ISSUERS", value_delimiter = ',', value_parser = parse_issuer)]
@@ -132,7 +132,7 @@ fn parse_entry(
     Some(text.trim()).filter(|it| it.is_empty() || is_valid(it)).map(str::to_owned).ok_or(hint)
 }
 
-fn parse_account(text: &str) -> Result<String, &'static str> {
+fn parse_service_account(text: &str) -> Result<String, &'static str> {
     parse_entry(text, |it| it.splitn(2, '/').all(is_possible_name), "expected NAME or NAMESPACE/NAME")
 }
 
@@ -172,7 +172,7 @@ mod tests {
         assert!(
             ["*", "http://old:2379", "10.0.0.0/8"].iter().all(|it| parse_join_target(it).is_err())
         );
-        assert!(parse_account("team-a/etcd").is_ok() && parse_account("team-a/*").is_err());
+        assert!(parse_service_account("team-a/etcd").is_ok() && parse_service_account("team-a/*").is_err());
         assert!(parse_issuer("Issuer/*").is_ok() && parse_issuer("*").is_err());
     }
 }

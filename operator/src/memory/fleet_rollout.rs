@@ -134,7 +134,7 @@ impl FleetRollout {
     }
 
     /// Records that a previous operator process restarted `member`, which has now been down for `downtime`.
-    pub(crate) fn adopt_restart(
+    pub(crate) fn record_inherited_restart(
         &self,
         cluster: &ClusterKey,
         member: RestartedMember,

@@ -13,7 +13,7 @@ pub(crate) fn read_join_secret(secret: &Secret) -> Result<JoinCredentials, Inval
 }
 
 /// Reads the join credentials stored in the cluster's TLS Secret. They are empty if no join Secret was used.
-pub(crate) fn read_copy(secret: &Secret) -> JoinCredentials {
+pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
     let bundle = |key| split_pem_bundle(&secret_text(secret, key).unwrap_or_default());
     let login = secret_text(secret, "join-username").zip(secret_text(secret, "join-password"));
     JoinCredentials {
@@ -30,7 +30,7 @@ pub(crate) fn read_copy(secret: &Secret) -> JoinCredentials {
 }
 
 /// Adds the join credentials `copy` to the `rendered` TLS Secret. Sets obsolete keys of `live` to null to delete them.
-pub(crate) fn add_copy(rendered: &mut Value, copy: &JoinCredentials, live: Option<&Secret>) {
+pub(crate) fn store_credentials(rendered: &mut Value, copy: &JoinCredentials, live: Option<&Secret>) {
     let bundle = |all: &[String]| (!all.is_empty()).then(|| all.concat());
     let (client, signer) = (copy.client.as_ref(), copy.cas.peer_signer.as_ref());
     let values = [

@@ -49,7 +49,7 @@ const MANY_SECRETS_THRESHOLD: usize = 10;
 
 /// How soon the certificates need another reconcile.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stability {
+enum CertStability {
     /// A rotation is in progress, or there is a problem.
     Unsettled,
     /// Up to date, but polling is needed: a rotation step is due soon, or a certificate's Secret is not watched.
@@ -58,7 +58,7 @@ enum Stability {
     Lasting,
 }
 
-impl Stability {
+impl CertStability {
     fn from_settled(is_settled: bool) -> Self {
         if is_settled { Self::Settled } else { Self::Unsettled }
     }
@@ -141,20 +141,20 @@ async fn reconcile_certs_unless_cached(
         Ok(found) => found,
         Err(Retry(error)) => return Err(ReconcileFailed::Certificates(error)),
         Err(Changed(object)) => return Err(ReconcileFailed::ChangedMeanwhile(object)),
-        Err(Refused(why)) => (Certificates::unavailable(why), Stability::Unsettled),
+        Err(Refused(why)) => (Certificates::unavailable(why), CertStability::Unsettled),
         Err(Awaited(why)) => (
             Certificates { is_awaited: true, ..Certificates::unavailable(why) },
-            Stability::Unsettled,
+            CertStability::Unsettled,
         ),
     };
     let end = found.state.as_ref().and_then(|state| state.not_after);
     let lasts = end.map(|end| end.duration_since(context.backend.clock.now()));
     let lasts = lasts.map_or(Duration::MAX, |left| left.try_into().unwrap_or_default());
-    let settled = stability != Stability::Unsettled;
+    let settled = stability != CertStability::Unsettled;
     context.memory.cache_certificates(cluster, fingerprint, settled, lasts, &found);
     let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
     let expected = SECRETS_PER_CLUSTER + if has_user_secrets { users.len() } else { 0 };
-    if stability == Stability::Lasting && secrets.count >= expected {
+    if stability == CertStability::Lasting && secrets.count >= expected {
         context.memory.extend_certificate_cache(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
     } else if !settled && expected > MANY_SECRETS_THRESHOLD {
         let seconds = u64::try_from(expected).unwrap_or(u64::MAX);
@@ -263,23 +263,23 @@ impl CertificateReconciler<'_> {
 
     async fn read_certs_without_rotating(
         &self,
-    ) -> Result<(Certificates, Stability), CertificateError> {
+    ) -> Result<(Certificates, CertStability), CertificateError> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
         let missing = || format!("Secret {name} is missing or damaged, and the operator does not \
              recreate it while the cluster is paused");
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
-        let copy = kept.as_ref().map(join_secret::read_copy).unwrap_or_default();
-        Ok((self.build_certificates(&in_use, &copy, None, BTreeSet::new())?, Stability::Unsettled))
+        let copy = kept.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
+        Ok((self.build_certificates(&in_use, &copy, None, BTreeSet::new())?, CertStability::Unsettled))
     }
 
     /// Advances the rotation by one step. Returns the certificates, and how soon they need another reconcile.
-    async fn advance_rotation(&self) -> Result<(Certificates, Stability), CertificateError> {
+    async fn advance_rotation(&self) -> Result<(Certificates, CertStability), CertificateError> {
         let identity = &self.desired.identity;
         let kept = self.get_object_owned_by_cluster::<Secret>(&identity.tls_secret_name()).await?;
         let before = kept.as_ref().and_then(render::read_active_certificates);
-        let copy = kept.as_ref().map(join_secret::read_copy).unwrap_or_default();
+        let copy = kept.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
         let tls = match (&self.desired.tls, &before) {
             (Some(tls), _) => tls,
             (None, Some(before)) => {
@@ -322,7 +322,7 @@ impl CertificateReconciler<'_> {
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let mut target = render::active_certificates_secret(self.desired, &next, name);
-            join_secret::add_copy(&mut target, &joined, kept.as_ref());
+            join_secret::store_credentials(&mut target, &joined, kept.as_ref());
             self.create_or_update(kept.as_ref(), target).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
@@ -330,9 +330,9 @@ impl CertificateReconciler<'_> {
         let settled = settled && published.without.is_empty();
         certificates.users_without = published.without;
         let stability = match settled {
-            true if self.join.is_secret_in_use() => Stability::from_settled(is_bootstrapped),
-            true if is_stable_without_polling(&next, &target, policy) => Stability::Lasting,
-            _ => Stability::from_settled(settled),
+            true if self.join.is_secret_in_use() => CertStability::from_settled(is_bootstrapped),
+            true if is_stable_without_polling(&next, &target, policy) => CertStability::Lasting,
+            _ => CertStability::from_settled(settled),
         };
         Ok((certificates, stability))
     }
@@ -381,13 +381,13 @@ impl CertificateReconciler<'_> {
         &self,
         in_use: &ActiveCertificates,
         joined: &JoinCredentials,
-    ) -> Result<(Certificates, Stability), CertificateError> {
+    ) -> Result<(Certificates, CertStability), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
         let useless = self.unusable_trust_bundles(in_use).await?;
         let is_settled = useless.is_empty();
         Ok((
             self.build_certificates(in_use, joined, None, useless)?,
-            Stability::from_settled(is_settled),
+            CertStability::from_settled(is_settled),
         ))
     }
 
@@ -558,7 +558,7 @@ pub(crate) async fn read_current_certificates(
     let secrets: Api<Secret> = Api::namespaced(kube.clone(), &identity.namespace);
     let secret = secrets.get_opt(&identity.tls_secret_name()).await?;
     let found = secret.as_ref().and_then(render::client_from_secret);
-    let joined = secret.as_ref().map(join_secret::read_copy).unwrap_or_default();
+    let joined = secret.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
     Ok(found.map(|(client, in_use)| Certificates {
         external: joined.access(&in_use).unwrap_or_default(),
         trusts_joined_peers: joined.are_peers_trusted_by(&in_use),

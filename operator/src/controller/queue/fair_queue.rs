@@ -38,7 +38,7 @@ const PRIORITIES: [Priority; 3] = [Priority::Background, Priority::Urgent, Prior
 type Ticket = u64;
 
 #[derive(Clone, Copy)]
-enum State {
+enum QueueEntryState {
     Scheduled {
         at: Instant,
         priority: Priority,
@@ -99,7 +99,7 @@ impl NamespaceQueue {
 
 #[derive(Default)]
 pub(super) struct FairQueue {
-    clusters: BTreeMap<ClusterKey, State>,
+    clusters: BTreeMap<ClusterKey, QueueEntryState>,
     /// The number of entries in `clusters`, by namespace.
     counts: BTreeMap<String, usize>,
     timers: BTreeSet<(Instant, ClusterKey)>,
@@ -115,15 +115,15 @@ impl FairQueue {
     /// Requests a reconcile as soon as possible. A cluster that is already waiting keeps its place.
     pub(super) fn request(&mut self, key: &ClusterKey, priority: Priority, now: Instant) {
         let (ticket, priority) = match self.clusters.get_mut(key) {
-            Some(State::Running { again, .. }) => {
+            Some(QueueEntryState::Running { again, .. }) => {
                 *again = (*again).max(Some(priority));
                 return;
             }
-            Some(&mut State::Waiting { ticket, priority: earlier }) => {
+            Some(&mut QueueEntryState::Waiting { ticket, priority: earlier }) => {
                 self.update_namespace(&key.0, |it| it.waiting[earlier as usize].remove(&ticket));
                 (ticket, priority.max(earlier))
             }
-            Some(&mut State::Scheduled { at, priority: planned }) => {
+            Some(&mut QueueEntryState::Scheduled { at, priority: planned }) => {
                 self.timers.remove(&(at, key.clone()));
                 (self.issue_ticket(now), priority.max(planned))
             }
@@ -156,13 +156,13 @@ impl FairQueue {
             self.update_namespace(&key.0, |queue| queue.running.add(priority));
             self.running.add(priority);
             self.waiting_since.remove(&ticket);
-            self.clusters.insert(key.clone(), State::Running { priority, again: None });
+            self.clusters.insert(key.clone(), QueueEntryState::Running { priority, again: None });
             return Some(key);
         }
     }
 
     fn enqueue(&mut self, key: &ClusterKey, ticket: Ticket, priority: Priority) {
-        self.clusters.insert(key.clone(), State::Waiting { ticket, priority });
+        self.clusters.insert(key.clone(), QueueEntryState::Waiting { ticket, priority });
         self.update_namespace(&key.0, |it| {
             it.waiting[priority as usize].insert(ticket, key.1.clone())
         });
@@ -186,11 +186,11 @@ impl FairQueue {
         next: Option<(Duration, Priority)>,
         now: Instant,
     ) {
-        let Some(State::Running { priority, again }) = self.clusters.remove(key) else { return };
+        let Some(QueueEntryState::Running { priority, again }) = self.clusters.remove(key) else { return };
         self.running.remove(priority);
         self.update_namespace(&key.0, |queue| queue.running.remove(priority));
         if let Some((delay, priority)) = next {
-            self.clusters.insert(key.clone(), State::Scheduled { at: now + delay, priority });
+            self.clusters.insert(key.clone(), QueueEntryState::Scheduled { at: now + delay, priority });
             self.timers.insert((now + delay, key.clone()));
         } else if let Some(count) = self.counts.remove(&key.0).filter(|count| *count > 1) {
             self.counts.insert(key.0.clone(), count - 1);
@@ -211,7 +211,7 @@ impl FairQueue {
 
     /// Returns the cluster count of `namespace` times the number of namespaces, capped at the total cluster count. Idle
     /// intervals are based on this value, so that a large namespace does not slow the checks of a small one.
-    pub(super) fn load_seen_by(&self, namespace: &str) -> usize {
+    pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())
     }
@@ -286,7 +286,7 @@ mod tests {
         queue.request(&key("quiet", "demo"), Edit, now);
         assert_eq!(queue.start_next(now, |_| false), None);
         assert_eq!(
-            (queue.load_seen_by("quiet"), queue.load_seen_by("0")),
+            (queue.effective_fleet_size("quiet"), queue.effective_fleet_size("0")),
             (11, queue.cluster_count())
         );
         queue.finish(&key(0, 0), None, now);

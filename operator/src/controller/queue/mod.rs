@@ -58,9 +58,9 @@ impl WorkQueue {
         self.lock().cluster_count()
     }
 
-    /// Returns the cluster count that sets the idle interval in `namespace`. See [`FairQueue::load_seen_by`].
-    pub(super) fn load_seen_by(&self, namespace: &str) -> usize {
-        self.lock().load_seen_by(namespace)
+    /// Returns the cluster count that sets the idle interval in `namespace`. See [`FairQueue::effective_fleet_size`].
+    pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
+        self.lock().effective_fleet_size(namespace)
     }
 
     /// Calls `reconcile` for each cluster that is due. After `shutdown`, only waits for the running calls. For

@@ -37,7 +37,7 @@ use crate::{
 pub(super) use takeover::take_over_clusters;
 
 /// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
-const RELEASED: &str = "none";
+const NO_SHARD_LEASE: &str = "none";
 /// The field manager of `status.shardLease`. It differs from that of the other status fields, whose server-side apply
 /// therefore neither sets nor removes this field.
 const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";
@@ -130,7 +130,7 @@ impl Shard {
         let Some((own, unsharded)) = &self.leases else {
             return match (is_selected, cluster.shard_lease()) {
                 (false, _) => Ownership::Ignore,
-                (true, None | Some(RELEASED)) => Ownership::Manage,
+                (true, None | Some(NO_SHARD_LEASE)) => Ownership::Manage,
                 // Without leader election, this operator cannot tell whether that shard is running.
                 (true, Some(_)) => Ownership::Unmanaged,
             };
@@ -141,9 +141,9 @@ impl Shard {
         match (holder == own, is_selected) {
             (true, true) if !is_releasing => Ownership::Manage,
             (true, _) => Ownership::Release,
-            (false, false) if holder == RELEASED || holder == unsharded => Ownership::Unmanaged,
+            (false, false) if holder == NO_SHARD_LEASE || holder == unsharded => Ownership::Unmanaged,
             (false, false) => Ownership::Ignore,
-            (false, true) if holder == RELEASED => Ownership::Claim,
+            (false, true) if holder == NO_SHARD_LEASE => Ownership::Claim,
             (false, true) => Ownership::AwaitRelease(holder.to_owned()),
         }
     }
@@ -186,7 +186,7 @@ impl Shard {
     async fn claim(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
         let own = self.leases.as_ref().filter(|(own, unsharded)| own != unsharded);
         if write_shard_lease(kube, cluster, own.map(|(own, _)| own.as_str())).await?
-            == LeaseWrite::Pruned
+            == ShardWriteOutcome::Pruned
         {
             self.lock().pruned_at = Some(Instant::now());
         }
@@ -204,7 +204,7 @@ impl Shard {
             return Ok(());
         }
         self.lock().releasing.insert(key, cluster.resource_version());
-        write_shard_lease(kube, cluster, Some(RELEASED)).await.map(drop)
+        write_shard_lease(kube, cluster, Some(NO_SHARD_LEASE)).await.map(drop)
     }
 
     fn lock(&self) -> MutexGuard<'_, ShardState> {
@@ -257,7 +257,7 @@ pub(super) async fn reconcile_ownership(
 }
 
 #[derive(PartialEq, Eq)]
-enum LeaseWrite {
+enum ShardWriteOutcome {
     DoneOrOutdated,
     Pruned,
 }
@@ -267,7 +267,7 @@ async fn write_shard_lease(
     kube: &Client,
     cluster: &EtcdCluster,
     lease: Option<&str>,
-) -> kube::Result<LeaseWrite> {
+) -> kube::Result<ShardWriteOutcome> {
     let (namespace, name) = cluster_key(cluster);
     let patch = Patch::Merge(json!({
         "metadata": {"resourceVersion": cluster.resource_version()},
@@ -284,10 +284,10 @@ async fn write_shard_lease(
                 cluster = name,
                 "the CRD lacks status.shardLease: apply this release's CRDs"
             );
-            return Ok(LeaseWrite::Pruned);
+            return Ok(ShardWriteOutcome::Pruned);
         }
         Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => {}
         Err(error) => return Err(error),
     }
-    Ok(LeaseWrite::DoneOrOutdated)
+    Ok(ShardWriteOutcome::DoneOrOutdated)
 }

@@ -46,10 +46,10 @@ use crate::{
 };
 pub(super) use secret_versions::{SecretVersions, SecretsDigest};
 use source::{
-    Need, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
+    CacheNeed, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
     watch_results,
 };
-use triggers::{Triggers, needs_reconcile, owning_cluster};
+use triggers::{ReconcileTriggers, needs_reconcile, owning_cluster};
 
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
 
@@ -86,22 +86,22 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     // The receiver lives as long as the watches.
     let on_pod_change = move |cluster| drop(touch.send(cluster));
     watches.watch_managed_kind(
-        Need::Required,
+        CacheNeed::Required,
         trim::trim_pod_spec,
         move |it| writer.apply_watcher_event(it),
         on_pod_change,
     );
     let (claims, mut writer) = IndexedStore::with_writer(cluster_of_claim);
-    watches.watch_managed_kind(Need::Required, |_| (), move |it| drop(writer.apply(it)), drop);
+    watches.watch_managed_kind(CacheNeed::Required, |_| (), move |it| drop(writer.apply(it)), drop);
     let indexes = ClusterIndexes { claims, users: watches.watch_users() };
     let stores = ObjectCaches {
         pods,
         claims: indexes.claims.store.clone(),
-        stateful_sets: watches.cache_managed_kind(Need::Required),
-        config_maps: watches.cache_managed_kind(Need::Required),
-        services: watches.cache_managed_kind(Need::Required),
-        budgets: watches.cache_managed_kind(Need::Required),
-        policies: watches.cache_managed_kind(Need::Optional),
+        stateful_sets: watches.cache_managed_kind(CacheNeed::Required),
+        config_maps: watches.cache_managed_kind(CacheNeed::Required),
+        services: watches.cache_managed_kind(CacheNeed::Required),
+        budgets: watches.cache_managed_kind(CacheNeed::Required),
+        policies: watches.cache_managed_kind(CacheNeed::Optional),
         users: indexes.users.store.clone(),
         latest_backups: LatestBackupTracker::default(),
         changed: Arc::default(),
@@ -129,7 +129,7 @@ pub(super) fn watch_backups(
     let (pod_store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
     latest.set_pod_cache(pod_store.clone());
     let config = paged_watcher_config().labels(BACKUP_LABEL);
-    let pods = watches.events::<Pod>(config, Need::Required).filter_map(move |event| {
+    let pods = watches.events::<Pod>(config, CacheNeed::Required).filter_map(move |event| {
         let event = event.modify(|pod| {
             pod.managed_fields_mut().clear();
             trim::trim_pod_spec(pod);
@@ -141,7 +141,7 @@ pub(super) fn watch_backups(
         IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
     let backups =
-        watches.custom_resource_events::<EtcdBackup>(Need::Optional).filter_map(move |event| {
+        watches.custom_resource_events::<EtcdBackup>(CacheNeed::Optional).filter_map(move |event| {
             latest.apply_event(&event);
             let event = event.modify(|backup| {
                 policy.enforce_on_backup(backup);
@@ -195,7 +195,7 @@ impl<'a> WatchBuilder<'a> {
         Self { client, options, queue, streams: Vec::new() }
     }
 
-    fn events<K>(&self, config: watcher::Config, need: Need) -> WatchEvents<K>
+    fn events<K>(&self, config: watcher::Config, need: CacheNeed) -> WatchEvents<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
         K: Clone + DeserializeOwned + Debug + Send + 'static,
@@ -207,7 +207,7 @@ impl<'a> WatchBuilder<'a> {
     /// Watches one of the operator's own kinds. There is no label selector, because users create these objects.
     fn custom_resource_events<K: NamespacedResource + Send + 'static>(
         &self,
-        need: Need,
+        need: CacheNeed,
     ) -> WatchEvents<K> {
         let events = self.events::<DeserializeGuard<K>>(paged_watcher_config(), need);
         let events = events.filter_map(|event| ready(skip_unparsable_object(event)));
@@ -218,16 +218,16 @@ impl<'a> WatchBuilder<'a> {
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
         let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
         let (mut triggers, policy) =
-            (Triggers::for_edits(&self.queue), self.options.policy.clone());
+            (ReconcileTriggers::for_edits(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
-        let events = self.custom_resource_events::<EtcdCluster>(Need::Required).map(move |event| {
+        let events = self.custom_resource_events::<EtcdCluster>(CacheNeed::Required).map(move |event| {
             let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
             let before = writer.apply(&event);
             let is_deleted = matches!(event, Event::Delete(_));
             triggers.on_event(&event, |after| match before.filter(|_| !is_deleted) {
                 Some(before) if !needs_reconcile(&before, after) => Vec::new(),
                 // The temporary cluster of a drill (restore test) changes shards together with this cluster.
-                _ => [cluster_key(after)].into_iter().chain(drill_of(after, &cached)).collect(),
+                _ => [cluster_key(after)].into_iter().chain(find_drill_cluster(after, &cached)).collect(),
             });
         });
         self.streams.push(events.boxed());
@@ -236,8 +236,8 @@ impl<'a> WatchBuilder<'a> {
 
     fn watch_users(&mut self) -> IndexedStore<EtcdUser> {
         let (store, mut writer) = IndexedStore::with_writer(cluster_of_user);
-        let mut triggers = Triggers::new(&self.queue);
-        let events = self.custom_resource_events::<EtcdUser>(Need::Optional).map(move |event| {
+        let mut triggers = ReconcileTriggers::new(&self.queue);
+        let events = self.custom_resource_events::<EtcdUser>(CacheNeed::Optional).map(move |event| {
             let event = event.modify(trim::fill_empty_cluster_ref);
             writer.apply(&event);
             triggers.on_event(&event, |user| {
@@ -253,14 +253,14 @@ impl<'a> WatchBuilder<'a> {
     }
 
     fn watch_secrets(&mut self) -> SecretVersions {
-        let (versions, mut triggers) = (SecretVersions::default(), Triggers::new(&self.queue));
+        let (versions, mut triggers) = (SecretVersions::default(), ReconcileTriggers::new(&self.queue));
         let config =
             watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels(MANAGED_BY_SELECTOR);
         let api = api_for_watched_namespace::<PartialObjectMeta<Secret>>(self.client, self.options);
         let writer = versions.clone();
         // The API server's cache answers this list. Otherwise it would read and decrypt every Secret in etcd.
         let results =
-            watch_results(api, config.any_semantic(), Need::Shortcut, &self.options.metrics);
+            watch_results(api, config.any_semantic(), CacheNeed::Shortcut, &self.options.metrics);
         let events = results.map(move |result| match result {
             Ok(event) => {
                 writer.apply(&event);
@@ -281,9 +281,9 @@ impl<'a> WatchBuilder<'a> {
         let config = watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels_from(selector);
         let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
         let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
-        let mut triggers = Triggers::new(&self.queue);
+        let mut triggers = ReconcileTriggers::new(&self.queue);
         let events =
-            watch_events(api, config, Need::Required, &self.options.metrics).map(move |event| {
+            watch_events(api, config, CacheNeed::Required, &self.options.metrics).map(move |event| {
                 let event = event.modify(|it| {
                     it.metadata = kube::api::ObjectMeta {
                         name: it.metadata.name.take(),
@@ -302,7 +302,7 @@ impl<'a> WatchBuilder<'a> {
 
     fn cache_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        need: Need,
+        need: CacheNeed,
     ) -> Store<CompressedObject<K>> {
         let (store, mut writer) = reflector::store();
         self.watch_managed_kind(need, |_| (), move |event| writer.apply_watcher_event(event), drop);
@@ -313,12 +313,12 @@ impl<'a> WatchBuilder<'a> {
     /// then each affected cluster to `on_change`.
     fn watch_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        need: Need,
+        need: CacheNeed,
         trim: fn(&mut K),
         mut update_cache: impl FnMut(&Event<CompressedObject<K>>) + Send + 'static,
         on_change: impl Fn(ClusterKey) + Send + 'static,
     ) {
-        let (packer, mut triggers) = (ObjectCompressor::default(), Triggers::new(&self.queue));
+        let (packer, mut triggers) = (ObjectCompressor::default(), ReconcileTriggers::new(&self.queue));
         let config =
             paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
         let events = self.events::<K>(config, need).map(move |event| {
@@ -334,7 +334,7 @@ impl<'a> WatchBuilder<'a> {
 }
 
 /// Returns the temporary cluster of a drill (restore test) of `cluster`, if there is one.
-fn drill_of(cluster: &EtcdCluster, cached: &Store<EtcdCluster>) -> Option<ClusterKey> {
+fn find_drill_cluster(cluster: &EtcdCluster, cached: &Store<EtcdCluster>) -> Option<ClusterKey> {
     let identity = cluster_identity(cluster, DEFAULT_DOMAIN).ok()?;
     let drill =
         reflector::ObjectRef::new(&identity.drill_cluster_name()).within(&identity.namespace);

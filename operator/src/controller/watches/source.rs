@@ -31,7 +31,7 @@ const DENIED_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Whether the operator can work without a cache.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Need {
+pub(super) enum CacheNeed {
     Required,
     /// The operator stays ready if the watch is unavailable, as with the RBAC role or CRDs of an earlier release.
     Optional,
@@ -44,7 +44,7 @@ pub(super) enum Need {
 pub(super) fn watch_events<K>(
     api: Api<K>,
     config: watcher::Config,
-    need: Need,
+    need: CacheNeed,
     metrics: &Metrics,
 ) -> WatchEvents<K>
 where
@@ -57,26 +57,26 @@ where
 pub(super) fn watch_results<K>(
     api: Api<K>,
     config: watcher::Config,
-    need: Need,
+    need: CacheNeed,
     metrics: &Metrics,
 ) -> BoxStream<'static, watcher::Result<Event<K>>>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     let (sync, mut is_logged) = (metrics.add_cache(K::plural(&()).into_owned()), false);
-    let mut is_excused = need == Need::Shortcut;
+    let mut is_excused = need == CacheNeed::Shortcut;
     sync.set_pending(!is_excused);
     let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
     let events = events.inspect(move |event| match event {
         Ok(Event::Init) => sync.set_pending(!is_excused),
         Ok(Event::InitDone) => {
             sync.set_pending(false);
-            (is_excused, is_logged) = (need == Need::Shortcut, false);
+            (is_excused, is_logged) = (need == CacheNeed::Shortcut, false);
         }
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
             let is_unavailable = matches!(status_code(failed), Some(403 | 404));
-            is_excused = need == Need::Shortcut || need == Need::Optional && is_unavailable;
+            is_excused = need == CacheNeed::Shortcut || need == CacheNeed::Optional && is_unavailable;
             sync.set_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };
@@ -90,7 +90,7 @@ where
         Err(error) => debug!(%error, "watch failed, retrying"),
     });
     let pace = move |event: watcher::Result<Event<K>>| {
-        let is_denied = need != Need::Required && event.as_ref().is_err_and(is_denied);
+        let is_denied = need != CacheNeed::Required && event.as_ref().is_err_and(is_denied);
         let pause = is_denied.then(|| sleep(DENIED_RETRY_DELAY));
         let pause = OptionFuture::from(pause).into_stream().filter_map(|_| ready(None));
         stream::once(ready(event)).chain(pause)

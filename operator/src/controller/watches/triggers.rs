@@ -17,14 +17,14 @@ use crate::{
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
 /// Requests the reconciles for the events of one watch.
-pub(super) struct Triggers {
+pub(super) struct ReconcileTriggers {
     queue: WorkQueue,
     /// The queue priority of a reconcile that is triggered by a change to one object, as opposed to a relist.
     priority: Priority,
     listed: BTreeSet<ClusterKey>,
 }
 
-impl Triggers {
+impl ReconcileTriggers {
     pub(super) fn new(queue: &WorkQueue) -> Self {
         Self { queue: queue.clone(), priority: Priority::Urgent, listed: BTreeSet::new() }
     }
