@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use super::{
-    store::{Store, StoredObject, key_of, text},
+    store::{Store, StoredObject, object_key, str_or_empty},
     workloads,
     world::{SharedWorld, World},
 };
@@ -95,7 +95,7 @@ impl ApiRequest {
         if self.namespace.is_empty() { String::new() } else { format!("{}/", self.namespace) }
     }
 
-    fn render<'a>(&self, object: &'a StoredObject) -> &'a str {
+    fn response_json<'a>(&self, object: &'a StoredObject) -> &'a str {
         if self.wants_metadata { &object.metadata_json } else { &object.json }
     }
 }
@@ -131,7 +131,7 @@ async fn respond(world: SharedWorld, request: Request<Incoming>) -> hyper::Resul
     if request.is_watch() {
         return Ok(Response::new(watch(world, request)));
     }
-    let result = execute(&mut world.lock(), &request, &body);
+    let result = execute_request(&mut world.lock(), &request, &body);
     let (code, json) = match result {
         Ok(json) => (StatusCode::OK, json),
         Err(Rejection(code, reason)) => {
@@ -149,7 +149,7 @@ async fn respond(world: SharedWorld, request: Request<Incoming>) -> hyper::Resul
     Ok(response)
 }
 
-fn execute(world: &mut World, request: &ApiRequest, body: &[u8]) -> Result<String, Rejection> {
+fn execute_request(world: &mut World, request: &ApiRequest, body: &[u8]) -> Result<String, Rejection> {
     let (store, resource) = (&mut world.store, request.resource.as_str());
     let object = match request.method.as_str() {
         "GET" if request.name.is_empty() => return Ok(list(store, request)),
@@ -170,7 +170,7 @@ fn execute(world: &mut World, request: &ApiRequest, body: &[u8]) -> Result<Strin
     if request.method != Method::GET && matches!(resource, "statefulsets" | "pods") {
         workloads::sync_stateful_set(world, &object.key);
     }
-    Ok(request.render(&object).to_owned())
+    Ok(request.response_json(&object).to_owned())
 }
 
 fn create(
@@ -189,9 +189,9 @@ fn create(
         metadata["namespace"] = json!(request.namespace);
     }
     if metadata["name"].is_null() {
-        metadata["name"] = json!(format!("{}{}", text(&metadata["generateName"]), store.version()));
+        metadata["name"] = json!(format!("{}{}", str_or_empty(&metadata["generateName"]), store.version()));
     }
-    if store.get(&request.resource, &key_of(&object)).is_some() {
+    if store.get(&request.resource, &object_key(&object)).is_some() {
         return Err(Rejection(StatusCode::CONFLICT, "AlreadyExists"));
     }
     Ok(store.put(&request.resource, object))
@@ -250,7 +250,7 @@ fn list(store: &Store, request: &ApiRequest) -> String {
     if let Some(last) = page.last().filter(|_| page.len() == limit && objects.next().is_some()) {
         metadata["continue"] = json!(format!("{version}:{}", last.key));
     }
-    let items = page.iter().map(|it| request.render(it)).collect::<Vec<_>>().join(",");
+    let items = page.iter().map(|it| request.response_json(it)).collect::<Vec<_>>().join(",");
     format!(r#"{{"apiVersion":"v1","kind":"List","metadata":{metadata},"items":[{items}]}}"#)
 }
 
@@ -287,7 +287,7 @@ impl Watch {
             if object.key.starts_with(&prefix) && object.matches(selector) {
                 events.push(format!(
                     "{{\"type\":\"{kind}\",\"object\":{}}}\n",
-                    request.render(object)
+                    request.response_json(object)
                 ));
             }
         }

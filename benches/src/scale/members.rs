@@ -38,7 +38,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tonic::Code;
 
-use super::world::{ClusterIndex, MEMBERS, SharedWorld, World};
+use super::world::{ClusterIndex, MEMBERS_PER_CLUSTER, SharedWorld, World};
 
 /// The length of the compression flag and the message length that precede a gRPC message.
 const GRPC_PREFIX_LENGTH: usize = 5;
@@ -107,7 +107,7 @@ struct AuthRequest {
     grant: Vec<u8>,
 }
 
-type Grants = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
+type GrantsByName = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
 type CallResult<T> = Result<T, (Code, &'static str)>;
 
 /// The TLS and auth state that the mock members of one etcd cluster share.
@@ -116,12 +116,12 @@ pub(super) struct ClusterState {
     /// The TLS configuration, and the version of the Secret that it was built from.
     tls: Option<(u64, Arc<ServerConfig>)>,
     is_auth_enabled: bool,
-    users: Grants,
-    roles: Grants,
+    users: GrantsByName,
+    roles: GrantsByName,
 }
 
 impl ClusterState {
-    fn call_auth(&mut self, method: &str, message: &[u8]) -> CallResult<Vec<Vec<u8>>> {
+    fn handle_auth_call(&mut self, method: &str, message: &[u8]) -> CallResult<Vec<Vec<u8>>> {
         let request = AuthRequest::decode(message);
         let AuthRequest { name, grant } =
             request.map_err(|_| (Code::Internal, "invalid request"))?;
@@ -233,7 +233,7 @@ async fn respond(
     }
     let method = head.uri.path().rsplit('/').next().unwrap_or_default();
     let message = body.get(GRPC_PREFIX_LENGTH..).unwrap_or_default();
-    let result = call(&mut world.lock(), cluster, ordinal, method, message);
+    let result = handle_etcd_call(&mut world.lock(), cluster, ordinal, method, message);
     let (mut frames, mut trailers) = (Vec::new(), HeaderMap::new());
     let code = match result {
         Ok(message) => {
@@ -254,7 +254,7 @@ async fn respond(
     Ok(response)
 }
 
-fn call(
+fn handle_etcd_call(
     world: &mut World,
     cluster: ClusterIndex,
     ordinal: u32,
@@ -263,7 +263,7 @@ fn call(
 ) -> CallResult<Vec<u8>> {
     let identity = cluster.identity();
     let header = Some(ResponseHeader {
-        cluster_id: identity.bootstrap_cluster_id(MEMBERS),
+        cluster_id: identity.bootstrap_cluster_id(MEMBERS_PER_CLUSTER),
         member_id: identity.bootstrap_member_id(ordinal),
         revision: 1,
     });
@@ -290,8 +290,8 @@ fn call(
             return Ok(status.encode_to_vec());
         }
         "Range" => Vec::new(),
-        "MemberList" => (0..MEMBERS).map(|it| member(it).encode_to_vec()).collect(),
-        _ => world.etcd.entry(cluster).or_default().call_auth(method, message)?,
+        "MemberList" => (0..MEMBERS_PER_CLUSTER).map(|it| member(it).encode_to_vec()).collect(),
+        _ => world.etcd.entry(cluster).or_default().handle_auth_call(method, message)?,
     };
     Ok(ListResponse { header, items }.encode_to_vec())
 }

@@ -28,12 +28,12 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The operator counts as idle only after it has made no API write for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 /// The maximum work queue depth at which the operator counts as idle. Allows for one second's periodic checks.
-const RESTING_QUEUE_DEPTH: f64 = 50.0;
+const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
 /// How long the operator may go without a write while work remains. Longer than its longest backoff.
 const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
 /// The number of spec edits during the outage. They are spread over a minute, and none waits for the previous one.
-const EDITS: usize = 300;
+const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
 /// The step between the indexes of consecutively edited clusters. A prime, to spread the edits across namespaces.
 const EDIT_STRIDE: usize = 7919;
@@ -95,7 +95,7 @@ async fn measure_fleet(options: &ScaleOptions, clusters: u32) -> Result<(), Scal
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let operator = OperatorProcess::start(&options.operator, listener.local_addr()?)
         .map_err(|source| ScaleError::Start { path: options.operator.clone(), source })?;
-    let mut run = Run { world: Arc::clone(&world), operator, clusters };
+    let mut run = BenchmarkRun { world: Arc::clone(&world), operator, clusters };
     let result = tokio::select! {
         Err(error) = api_server::serve(listener, Arc::clone(&world)) => Err(ScaleError::Io(error)),
         Err(error) = members::serve(world) => Err(ScaleError::Io(error)),
@@ -104,13 +104,13 @@ async fn measure_fleet(options: &ScaleOptions, clusters: u32) -> Result<(), Scal
     result.inspect_err(|_| run.print_diagnostics())
 }
 
-struct Run {
+struct BenchmarkRun {
     world: SharedWorld,
     operator: OperatorProcess,
     clusters: u32,
 }
 
-impl Run {
+impl BenchmarkRun {
     async fn measure(&mut self, rest: Duration) -> Result<(), ScaleError> {
         self.wait_until_at_rest().await?;
         self.measure_rest(rest).await?;
@@ -120,7 +120,7 @@ impl Run {
     /// Returns whether all clusters and users are ready, and a description of how many are.
     fn readiness(&self) -> (bool, String) {
         let (world, all) = (self.world.lock(), self.clusters as usize);
-        let all_users = all * workloads::USERS.len();
+        let all_users = all * workloads::ETCD_USER_NAMES.len();
         let (clusters, users) = (world.count_ready("etcdclusters"), world.count_ready("etcdusers"));
         let summary =
             format!("{clusters} of {all} clusters and {users} of {all_users} users are ready");
@@ -133,7 +133,7 @@ impl Run {
         loop {
             sleep(PROGRESS_INTERVAL).await;
             self.operator.ensure_running()?;
-            let queued = self.operator.metric("etcd_operator_queue_depth").await?;
+            let queued = self.operator.fetch_metric_sum("etcd_operator_queue_depth").await?;
             let (is_ready, summary) = self.readiness();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
             let summary = format!("{summary}, work queue depth {queued:.0}, last API write {quiet:.0?} ago");
@@ -142,7 +142,7 @@ impl Run {
                 "{:.0?}: {summary}; operator: {cpu:.0?} of CPU, {mib:.0} MiB",
                 start.elapsed()
             );
-            if is_ready && quiet >= QUIET_PERIOD && queued <= RESTING_QUEUE_DEPTH {
+            if is_ready && quiet >= QUIET_PERIOD && queued <= MAX_IDLE_QUEUE_DEPTH {
                 return Ok(());
             }
             if start.elapsed() > limit || (!is_ready && quiet > STALL_TIMEOUT) {
@@ -153,14 +153,14 @@ impl Run {
 
     async fn measure_rest(&mut self, rest: Duration) -> Result<(), ScaleError> {
         eprintln!("measuring the idle operator for {rest:?}");
-        let requests_before = self.operator.metric(REQUESTS_METRIC).await?;
+        let requests_before = self.operator.fetch_metric_sum(REQUESTS_METRIC).await?;
         self.world.lock().requests.clear();
         let (start, cpu_before) = (Instant::now(), self.operator.cpu_time()?);
         sleep(rest).await;
         self.operator.ensure_running()?;
         let (cpu, elapsed) =
             (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
-        let requests = self.operator.metric(REQUESTS_METRIC).await? - requests_before;
+        let requests = self.operator.fetch_metric_sum(REQUESTS_METRIC).await? - requests_before;
         if let (false, summary) = self.readiness() {
             return Err(ScaleError::NotAtRest(format!("after the idle period, {summary}")));
         }
@@ -179,12 +179,12 @@ impl Run {
     }
 
     async fn measure_edits_during_outage(&mut self) -> Result<(), ScaleError> {
-        eprintln!("editing {EDITS} specs while etcd is unresponsive in 10% of the clusters");
+        eprintln!("editing {EDIT_COUNT} specs while etcd is unresponsive in 10% of the clusters");
         let healthy: Vec<_> =
             (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_in_outage()).collect();
         workloads::start_outage(&mut self.world.lock(), self.clusters);
         let mut ticks = interval(EDIT_INTERVAL);
-        for edit in 0..EDITS {
+        for edit in 0..EDIT_COUNT {
             ticks.tick().await;
             self.world.lock().edit_spec(healthy[edit * EDIT_STRIDE % healthy.len()]);
         }
@@ -204,10 +204,10 @@ impl Run {
         let slow = latencies.iter().filter(|it| **it > Duration::from_secs(1)).count();
         latencies.sort_unstable();
         let [p50, p99, max] =
-            [50, 99, 100].map(|percent| latencies[(EDITS * percent).div_ceil(100) - 1]);
+            [50, 99, 100].map(|percent| latencies[(EDIT_COUNT * percent).div_ceil(100) - 1]);
         let (_, summary) = self.readiness();
         println!("  time from a spec edit to the operator's first write, with 10% of the clusters \
-             unresponsive ({EDITS} edits):");
+             unresponsive ({EDIT_COUNT} edits):");
         println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} over 1 s");
         println!("    peak memory {:.0} MiB; {summary}", self.operator.memory_mib("VmHWM:")?);
         Ok(())

@@ -89,7 +89,7 @@ impl OperatorProcess {
     }
 
     /// Returns the sum of all series of a metric.
-    pub(super) async fn metric(&self, name: &str) -> io::Result<f64> {
+    pub(super) async fn fetch_metric_sum(&self, name: &str) -> io::Result<f64> {
         let page = fetch_metrics(&self.metrics_address).await?;
         let series = page.lines().filter(|line| line.split(['{', ' ']).next() == Some(name));
         Ok(series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())

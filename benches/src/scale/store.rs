@@ -26,9 +26,9 @@ impl StoredObject {
         let metadata = &object["metadata"];
         let labels = metadata["labels"].as_object().into_iter().flatten();
         Self {
-            key: key_of(object),
+            key: object_key(object),
             version,
-            labels: labels.map(|(key, value)| (key.clone(), text(value).to_owned())).collect(),
+            labels: labels.map(|(key, value)| (key.clone(), str_or_empty(value).to_owned())).collect(),
             json: object.to_string(),
             metadata_json: format!(
                 r#"{{"apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadata","metadata":{metadata}}}"#
@@ -61,7 +61,7 @@ fn is_ready(object: &Value) -> bool {
         let mut conditions = status["conditions"].as_array().into_iter().flatten();
         conditions.any(|it| it["type"] == kind && it["status"] == value)
     };
-    let is_healthy = match text(&object["kind"]) {
+    let is_healthy = match str_or_empty(&object["kind"]) {
         "EtcdUser" => has("Ready", "True"),
         "EtcdCluster" => {
             status["phase"] == "Running"
@@ -76,12 +76,12 @@ fn is_ready(object: &Value) -> bool {
 }
 
 /// A watch event: its type and its object.
-pub(super) type Change = (&'static str, Arc<StoredObject>);
+pub(super) type WatchEvent = (&'static str, Arc<StoredObject>);
 
 #[derive(Default)]
 struct Collection {
     objects: BTreeMap<String, Arc<StoredObject>>,
-    log: Vec<Change>,
+    log: Vec<WatchEvent>,
     changed: watch::Sender<()>,
 }
 
@@ -121,7 +121,7 @@ impl Store {
             metadata["uid"] = json!(format!("{:08x}-0000-4000-8000-000000000000", self.version));
         }
         if metadata["creationTimestamp"].is_null() {
-            metadata["creationTimestamp"] = json!(timestamp());
+            metadata["creationTimestamp"] = json!(current_timestamp());
             metadata["generation"] = json!(1);
         }
         let stored = Arc::new(StoredObject::new(&object, self.version));
@@ -144,7 +144,7 @@ impl Store {
         Some(stored)
     }
 
-    pub(super) fn changes_after(&self, resource: &str, version: u64) -> &[Change] {
+    pub(super) fn changes_after(&self, resource: &str, version: u64) -> &[WatchEvent] {
         let Some(Collection { log, .. }) = self.resources.get(resource) else { return &[] };
         &log[log.partition_point(|(_, object)| object.version <= version)..]
     }
@@ -154,17 +154,17 @@ impl Store {
     }
 }
 
-pub(super) fn key_of(object: &Value) -> String {
+pub(super) fn object_key(object: &Value) -> String {
     let metadata = &object["metadata"];
-    format!("{}/{}", text(&metadata["namespace"]), text(&metadata["name"]))
+    format!("{}/{}", str_or_empty(&metadata["namespace"]), str_or_empty(&metadata["name"]))
 }
 
 /// Returns `value` if it is a string, and `""` otherwise.
-pub(super) fn text(value: &Value) -> &str {
+pub(super) fn str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-pub(super) fn timestamp() -> String {
+pub(super) fn current_timestamp() -> String {
     SystemClock.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 

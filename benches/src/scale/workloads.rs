@@ -4,19 +4,19 @@ use operator::{api::version::DEFAULT_VERSION, cluster::identity::ClusterIdentity
 use serde_json::{Value, json};
 
 use super::{
-    store::{Store, timestamp},
-    world::{ClusterIndex, MEMBERS, World},
+    store::{Store, current_timestamp},
+    world::{ClusterIndex, MEMBERS_PER_CLUSTER, World},
 };
 
-pub(super) const USERS: [&str; 2] = ["billing", "search"];
+pub(super) const ETCD_USER_NAMES: [&str; 2] = ["billing", "search"];
 const API_VERSION: &str = "etcd.etcd.io/v1alpha1";
 
 /// Creates an EtcdCluster with its PVCs and EtcdUsers. The operator creates everything else.
 pub(super) fn create_cluster(store: &mut Store, cluster: ClusterIndex) {
     let identity = cluster.identity();
     let ClusterIdentity { name, namespace, uid, .. } = &identity;
-    let members = (0..MEMBERS).map(|ordinal| {
-        let claim = store.put("persistentvolumeclaims", claim(&identity, ordinal)).parse();
+    let members = (0..MEMBERS_PER_CLUSTER).map(|ordinal| {
+        let claim = store.put("persistentvolumeclaims", build_member_pvc(&identity, ordinal)).parse();
         json!({
             "name": identity.member_name(ordinal),
             "id": format!("{:x}", identity.bootstrap_member_id(ordinal)),
@@ -29,19 +29,19 @@ pub(super) fn create_cluster(store: &mut Store, cluster: ClusterIndex) {
         "apiVersion": API_VERSION, "kind": "EtcdCluster",
         "metadata": {"name": name, "namespace": namespace, "uid": uid},
         "spec": {
-            "size": MEMBERS, "version": DEFAULT_VERSION, "storage": {"size": "1Gi"},
+            "size": MEMBERS_PER_CLUSTER, "version": DEFAULT_VERSION, "storage": {"size": "1Gi"},
             "resources": {"limits": {"memory": "256Mi"}},
             "tls": {"mode": "Required", "clientCertificates": true},
         },
         "status": {
-            "clusterID": format!("{:x}", identity.bootstrap_cluster_id(MEMBERS)),
+            "clusterID": format!("{:x}", identity.bootstrap_cluster_id(MEMBERS_PER_CLUSTER)),
             "phase": "Running", "observedGeneration": 1, "conditions": [],
-            "replicas": MEMBERS, "readyReplicas": 0, "members": members,
+            "replicas": MEMBERS_PER_CLUSTER, "readyReplicas": 0, "members": members,
             "version": DEFAULT_VERSION, "volumeSize": "1Gi", "tls": {"peers": "Secure"},
         },
     });
     store.put("etcdclusters", object);
-    for user in USERS {
+    for user in ETCD_USER_NAMES {
         let permission = json!({"prefix": format!("/{user}/"), "access": "ReadWrite"});
         let object = json!({
             "apiVersion": API_VERSION, "kind": "EtcdUser",
@@ -52,7 +52,7 @@ pub(super) fn create_cluster(store: &mut Store, cluster: ClusterIndex) {
     }
 }
 
-fn claim(identity: &ClusterIdentity, ordinal: u32) -> Value {
+fn build_member_pvc(identity: &ClusterIdentity, ordinal: u32) -> Value {
     json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
         "metadata": {
@@ -79,17 +79,17 @@ pub(super) fn sync_stateful_set(world: &mut World, changed_key: &str) {
     let Some(cluster) = name.and_then(ClusterIndex::from_object_name) else { return };
     let Some(stored) = world.store.get("statefulsets", &cluster.key()) else { return };
     let (mut set, is_ready) = (stored.parse(), !world.is_hanging(cluster));
-    for ordinal in 0..MEMBERS {
+    for ordinal in 0..MEMBERS_PER_CLUSTER {
         if world.store.get("pods", &format!("{}-{ordinal}", stored.key)).is_none() {
             let mut pod = pod_from_template(&set, cluster, ordinal);
             set_readiness(&mut pod, is_ready);
             world.store.put("pods", pod);
         }
     }
-    let ready = if is_ready { MEMBERS } else { 0 };
+    let ready = if is_ready { MEMBERS_PER_CLUSTER } else { 0 };
     let status = json!({
-        "observedGeneration": set["metadata"]["generation"], "replicas": MEMBERS,
-        "currentReplicas": MEMBERS, "updatedReplicas": MEMBERS,
+        "observedGeneration": set["metadata"]["generation"], "replicas": MEMBERS_PER_CLUSTER,
+        "currentReplicas": MEMBERS_PER_CLUSTER, "updatedReplicas": MEMBERS_PER_CLUSTER,
         "readyReplicas": ready, "availableReplicas": ready,
     });
     if set["status"] != status {
@@ -101,7 +101,7 @@ pub(super) fn sync_stateful_set(world: &mut World, changed_key: &str) {
 fn pod_from_template(set: &Value, cluster: ClusterIndex, ordinal: u32) -> Value {
     let (identity, mut pod) = (cluster.identity(), set["spec"]["template"].clone());
     let (name, ip, now) =
-        (identity.member_name(ordinal), cluster.pod_ip(ordinal).to_string(), timestamp());
+        (identity.member_name(ordinal), cluster.pod_ip(ordinal).to_string(), current_timestamp());
     let image = pod["spec"]["containers"][0]["image"].clone();
     let conditions =
         ["PodScheduled", "PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady"]
@@ -145,7 +145,7 @@ fn set_readiness(pod: &mut Value, is_ready: bool) {
     for condition in status["conditions"].as_array_mut().into_iter().flatten() {
         if condition["type"] == "Ready" || condition["type"] == "ContainersReady" {
             condition["status"] = json!(if is_ready { "True" } else { "False" });
-            condition["lastTransitionTime"] = json!(timestamp());
+            condition["lastTransitionTime"] = json!(current_timestamp());
         }
     }
 }
@@ -155,7 +155,7 @@ pub(super) fn start_outage(world: &mut World, clusters: u32) {
     world.has_outage = true;
     for key in (0..clusters).map(ClusterIndex).filter(|it| it.is_in_outage()).map(ClusterIndex::key)
     {
-        for ordinal in 0..MEMBERS {
+        for ordinal in 0..MEMBERS_PER_CLUSTER {
             let Some(stored) = world.store.get("pods", &format!("{key}-{ordinal}")) else {
                 continue;
             };

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{members::ClusterState, store::Store};
 
-pub(super) const MEMBERS: u32 = 3;
+pub(super) const MEMBERS_PER_CLUSTER: u32 = 3;
 pub(super) const CLUSTERS_PER_NAMESPACE: u32 = 20;
 const FIRST_POD_IP: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 0);
 
@@ -26,11 +26,11 @@ impl ClusterIndex {
     /// Returns the cluster and ordinal of the pod with this address.
     pub(super) fn from_pod_ip(ip: Ipv4Addr) -> Option<(Self, u32)> {
         let offset = ip.to_bits().checked_sub(FIRST_POD_IP.to_bits())?;
-        Some((Self(offset / MEMBERS), offset % MEMBERS))
+        Some((Self(offset / MEMBERS_PER_CLUSTER), offset % MEMBERS_PER_CLUSTER))
     }
 
     pub(super) fn pod_ip(self, ordinal: u32) -> Ipv4Addr {
-        Ipv4Addr::from_bits(FIRST_POD_IP.to_bits() + self.0 * MEMBERS + ordinal)
+        Ipv4Addr::from_bits(FIRST_POD_IP.to_bits() + self.0 * MEMBERS_PER_CLUSTER + ordinal)
     }
 
     pub(super) fn identity(self) -> ClusterIdentity {
