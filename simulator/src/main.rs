@@ -64,10 +64,10 @@ struct ServeArgs {
     /// A hosts file to keep updated with pod and Service names, for operators that connect to members by name.
     #[arg(long, value_name = "PATH")]
     hosts: Option<PathBuf>,
-    /// Number of nodes.
+    /// The number of Kubernetes nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     nodes: u16,
-    /// Also run a standalone etcd cluster, given as SIZE or SIZE@VERSION. Can be repeated.
+    /// Also run a simulated etcd cluster of SIZE members outside Kubernetes, such as 3 or 3@3.5.21. Can be repeated.
     #[arg(long, value_name = "SIZE[@VERSION]")]
     etcd: Vec<StandaloneEtcdSpec>,
     /// The seed for all random choices.
@@ -82,7 +82,7 @@ fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return print_error_and_fail(format_args!("start a runtime: {error}")),
+        Err(error) => return print_error_and_fail(format_args!("start the tokio runtime: {error}")),
     };
     match Cli::parse().command {
         Command::Playground(flags) => runtime

@@ -38,7 +38,7 @@ const SYNTHETIC_DATA_SIZE_KEY: &str = "madeUp";
 pub(super) enum DecodeStateError {
     #[error(transparent)]
     Unreadable(#[from] ReadError),
-    #[error("invalid row in bucket {0}")]
+    #[error("the etcd database has an invalid row in bucket {0}")]
     Row(&'static str),
 }
 

@@ -74,7 +74,7 @@ async fn bootstrap_new_cluster(
         return Err(format!("member {own:x} has already been bootstrapped"));
     }
     let id = cluster_id(members.iter().map(|member| member.id));
-    process.trace(format_args!("founds cluster {id:x} with {} members", members.len()));
+    process.trace(format_args!("bootstraps cluster {id:x} with {} members", members.len()));
     Ok(found(own, &members))
 }
 
@@ -94,7 +94,9 @@ async fn join_existing(
     let matched = member_ids_by_name(process, &existing, cluster).await.map_err(|error| {
         format!("error validating peerURLs {}: {error}", describe_cluster(cluster_id, &existing))
     })?;
-    let own = *matched.get(&config.name).ok_or_else(|| format!("no ID for {:?}", config.name))?;
+    let own = *matched.get(&config.name).ok_or_else(|| {
+        format!("member {:?} is not in the existing cluster's member list", config.name)
+    })?;
     check_version_with_peers(process, config, version, &existing, own).await?;
     process.trace(format_args!("joins cluster {cluster_id:x}"));
     Ok(join(own, cluster_id, &existing))

@@ -130,7 +130,7 @@ async fn start_server(
     let client_ports = bind_listeners(process, &config.listen_client).await?;
     let (data, is_first) = open_data_dir(process, &config, version, &dir).await?;
     let Some(identity) = data.identity else {
-        return Err(format!("data dir {} has no identity", config.data_dir).into());
+        return Err(format!("data directory {} has no member ID or cluster ID", config.data_dir).into());
     };
     let state = replay(&data, version.quirks(), config.max_learners);
     check_cluster_version(state.cluster_version.as_deref(), version)?;
@@ -208,7 +208,7 @@ async fn open_data_dir(
             let state = replay(&data, version.quirks(), config.max_learners);
             force_new_cluster(&mut data, &state.members);
             dir.create(data.clone());
-            process.trace("forces a new cluster");
+            process.trace("forces a new single-member cluster (--force-new-cluster)");
         }
         return Ok((data, false));
     }

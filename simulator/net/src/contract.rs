@@ -173,7 +173,7 @@ async fn a_lost_node_is_silent(net: AnyNet) {
     let (client, server, mut stream) = connected_pair(&net).await;
     net.kill(server, KillMode::Node);
     let read = timeout(SHORT_DELAY, stream.read(&mut [0; 1])).await;
-    assert!(read.is_err(), "the client noticed the node loss");
+    assert!(read.is_err(), "a read from the lost node returned instead of hanging");
     let dialled = timeout(SHORT_DELAY, dial(&net, client, server)).await;
     assert!(dialled.is_err(), "the lost node responded to a connection attempt");
 }
@@ -277,7 +277,7 @@ async fn a_removed_host_gives_its_address_back(net: AnyNet) {
         seen.insert(net.ip(host));
         net.remove_host(host);
     }
-    assert!(seen.len() > 1, "the next host gets another address");
+    assert!(seen.len() > 1, "every new host got the same address");
 }
 
 async fn a_new_host_on_an_old_address_answers(net: AnyNet) {

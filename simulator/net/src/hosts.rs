@@ -68,7 +68,7 @@ impl Hosts {
     pub(super) fn add(&self, name: &str) -> io::Result<HostId> {
         let mut table = self.0.lock();
         let Some(ip) = table.free.pop_front() else {
-            let text = format!("no address left for host {name}: {} in use", table.hosts.len());
+            let text = format!("no address left for host {name}: all addresses are in use");
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         let id = HostId(table.next);

@@ -18,11 +18,11 @@ pub enum KubeconfigError {
     /// The file exists and was not written by the simulator, so it may be a real kubeconfig.
     #[error(
         "write the kubeconfig: {0} exists and was not written by `simulator serve`; \
-         name another file with --kubeconfig, or remove it"
+         remove the file, or choose another path with --kubeconfig"
     )]
     SomebodyElses(PathBuf),
     /// The file could not be read or written.
-    #[error("write the kubeconfig {path}: {source}; name another file with --kubeconfig")]
+    #[error("write the kubeconfig {path}: {source}; choose another path with --kubeconfig")]
     Write { path: PathBuf, source: io::Error },
 }
 
@@ -65,7 +65,7 @@ impl TemporaryKubeconfig {
             return Err(KubeconfigError::SomebodyElses(path.to_owned()));
         }
         if is_used_by_other_server(path, address) {
-            return Err(failed(io::Error::other("a running simulator uses it")));
+            return Err(failed(io::Error::other("another running simulator uses the file")));
         }
         let mut draft = path.as_os_str().to_owned();
         draft.push(format!(".{}.tmp", address.port()));
@@ -153,6 +153,6 @@ mod tests {
         let running = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let _first = TemporaryKubeconfig::create(&path, running.local_addr().unwrap()).unwrap();
         let error = TemporaryKubeconfig::create(&path, address()).err().unwrap().to_string();
-        assert!(error.contains("a running simulator uses it"), "{error}");
+        assert!(error.contains("another running simulator uses the file"), "{error}");
     }
 }

@@ -25,8 +25,8 @@ const LOG_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub enum MemberStartError {
     /// The host in `--listen-client-urls` is not an IPv4 address.
     #[error(
-        "find the address of the member: --listen-client-urls must have one IPv4 address, for \
-         example http://127.0.0.9:2379"
+        "determine the etcd member's address: --listen-client-urls must have one IPv4 address, \
+         for example http://127.0.0.9:2379"
     )]
     Address,
     /// The member's network host could not be created.

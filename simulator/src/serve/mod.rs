@@ -159,7 +159,7 @@ fn print_banner(
     let (path, nodes) = (options.kubeconfig.display(), options.nodes);
     writeln!(
         out,
-        "A simulated Kubernetes with {nodes} nodes listens on http://{address}.
+        "A simulated Kubernetes cluster with {nodes} nodes listens on http://{address}.
 Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
 
   export KUBECONFIG={path}

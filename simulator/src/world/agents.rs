@@ -169,7 +169,7 @@ fn open_volume(disks: &BTreeMap<String, Disk>, path: &str) -> StoreResult<Arc<dy
     let disk = disks.get(path.trim_end_matches('/'));
     let disk = disk.ok_or_else(|| object_store::Error::NotFound {
         path: path.to_owned(),
-        source: "no such folder".into(),
+        source: "no volume is mounted at this path".into(),
     })?;
     Ok(Arc::new(DiskObjectStore(disk.clone())))
 }

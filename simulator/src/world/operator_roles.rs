@@ -10,7 +10,7 @@ use crate::kubernetes::object::Meta;
 
 /// The manifest has no ServiceAccount for the operator to run as.
 #[derive(Debug, thiserror::Error)]
-#[error("find the operator's identity: add a ServiceAccount to its manifest")]
+#[error("enforce the operator's RBAC roles: the operator's manifest has no ServiceAccount; add one")]
 pub struct MissingServiceAccount;
 
 impl World {

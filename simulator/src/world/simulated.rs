@@ -85,7 +85,7 @@ impl SimWorld {
             pods.insert(runtime).clone()
         };
         let world = World::start(options, platform.clone(), runtime).await?;
-        let why = "the world started without creating a container runtime";
+        let why = "the simulated cluster started without creating a container runtime";
         let pods = pods.ok_or_else(|| io::Error::other(why))?;
         Ok(Self { world, pods, agents, volume_wrapper })
     }

@@ -71,7 +71,7 @@ pub(super) fn tls_section_to_flags(
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
     if unknown.into_iter().any(|(_, value)| is_set(value)) {
-        let problem = format!("not modelled: {port}-transport-security");
+        let problem = format!("not modelled: one of the options in {port}-transport-security");
         return Err(Refused::from_invalid_flags(problem));
     }
     let prefix = if port == "peer" { "peer-" } else { "" };

@@ -258,7 +258,7 @@ impl Member {
     pub(super) fn flip_database_bit(&mut self) {
         self.state.store.mark_corrupt();
         self.dir.update(|dir| dir.damaged = true);
-        self.effects.lines.push("a bit has flipped".to_owned());
+        self.effects.lines.push("a bit flip corrupted the database".to_owned());
     }
 
     /// Shrinks the database file by the space that compaction freed.
@@ -429,7 +429,7 @@ impl Member {
         } else if leader != before.leader {
             self.effects.lines.push(match leader {
                 0 => format!("lost its leader at term {term}"),
-                leader => format!("follows {leader:x} at term {term}"),
+                leader => format!("follows leader {leader:x} at term {term}"),
             });
         }
     }

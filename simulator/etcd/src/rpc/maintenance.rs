@@ -153,7 +153,7 @@ impl PbMaintenanceService for GrpcApi {
             (version, state.downgrade.is_some(), member.quirks().tells_storage)
         });
         if !is_supported {
-            return Err(Failure::NotModelled("Downgrade before 3.6").into());
+            return Err(Failure::NotModelled("the Downgrade RPC before etcd 3.6").into());
         }
         let current: Version = cluster.parse().map_err(|_| result_mismatch_error())?;
         let op = if request.action == DOWNGRADE_CANCEL {

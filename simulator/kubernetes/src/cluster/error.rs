@@ -15,11 +15,15 @@ pub enum ClusterError {
     #[error("the manifest contains no objects")]
     EmptyManifest,
     /// A document is not a Kubernetes object.
-    #[error("a document has no apiVersion or no kind; `apply` takes YAML text, not a path")]
+    #[error(
+        "a document in the manifest has no apiVersion or no kind. Note that `Cluster::apply` \
+         takes YAML text, not a path"
+    )]
     MissingKind,
     /// The cluster does not serve an object's kind.
     #[error(
-        "the cluster has no kind {kind:?} in apiVersion {api_version:?}; for a custom kind, apply its CRD first. Some built-in kinds are not simulated"
+        "the cluster has no kind {kind:?} in apiVersion {api_version:?}; for a custom kind, apply \
+         its CRD first. A built-in kind may be missing because the simulator does not model it"
     )]
     UnknownKind { api_version: String, kind: String },
     /// The API server rejected an object.

@@ -64,7 +64,7 @@ impl Requests {
 
 /// An injected fault. Dropping this handle does not heal the fault.
 #[derive(Clone, Debug)]
-#[must_use = "check `fired()`: a fault that never fires tests nothing"]
+#[must_use = "assert that `fired()` is above 0; otherwise the test can pass although the fault never occurred"]
 pub struct Fault {
     table: FaultTable,
     index: usize,
@@ -133,7 +133,7 @@ impl Cluster {
                 && name.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-'));
             assert!(
                 is_plural,
-                "no request is for {resource:?}; use the plural resource name, such as \"deployments\""
+                "cannot inject a fault for resource {resource:?}; use the plural resource name, such as \"deployments\""
             );
         }
         self.server.faults.add(requests, effect)

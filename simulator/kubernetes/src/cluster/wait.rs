@@ -51,7 +51,7 @@ impl Cluster {
                 Some(Err(error)) => format!("last error: {error}\n"),
                 None => "the API server did not answer\n".to_owned(),
             };
-            self.timeout_error(&format!("a condition on {name:?}"), &state)
+            self.timeout_error(&format!("object {name:?} to meet the condition"), &state)
         })
     }
 

@@ -44,8 +44,8 @@ impl ControlPlane {
         let deleted =
             api.delete(now, CLOUD_CONTROLLER_MANAGER, &NODES, "", node, &DeleteOptions::default());
         let what = match deleted {
-            Ok(_) => "removed permanently".to_owned(),
-            Err(error) => format!("removed permanently, but failed to delete its Node: {error}"),
+            Ok(_) => "machine removed permanently".to_owned(),
+            Err(error) => format!("machine removed permanently, but deleting its Node failed: {error}"),
         };
         self.notes.push(TraceEntry { who: node.to_owned(), what });
     }

@@ -87,7 +87,8 @@ impl Default for ControlPlaneOptions {
             timings: Timings::default(),
             places: ClusterTopology::default(),
             workers: WorkerOptions::default(),
-            sign: |_, _, _| Err("not modelled: cert-manager without a signing function".to_owned()),
+            sign: |_, _, _| Err("not modelled: issuing cert-manager certificates, unless \
+                `ControlPlaneOptions::sign` is set".to_owned()),
         }
     }
 }
@@ -293,7 +294,7 @@ impl ControlPlane {
                     ControllerClient::new(api, recorder, notes, now, entry.manager, name);
                 let outcome = entry.controller.reconcile(&mut cluster, &key);
                 if let Err(error) = &outcome {
-                    cluster.trace(format_args!("{key}: will try again: {error}"));
+                    cluster.trace(format_args!("failed to reconcile {key} and will retry: {error}"));
                 }
                 entry.queue.record_outcome(key, &outcome, now);
             }
@@ -362,7 +363,7 @@ fn livelock_message(notes: &[TraceEntry], now: Timestamp) -> String {
     let last: Vec<String> =
         notes.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
     format!(
-        "the control plane's controllers do not converge at {now}; their last actions were: {}",
+        "the simulated Kubernetes controllers are stuck in a loop at {now}; their last actions were: {}",
         last.join("; ")
     )
 }

@@ -213,7 +213,7 @@ fn resolve_owner(
 ) -> ApiResult<Option<Arc<Value>>> {
     let Some(resource) = api.resource_of_kind(&owner.api_version, &owner.kind) else {
         let why = format!(
-            "cannot look up owner: kind {} is not served in {}",
+            "cannot look up the object's owner, because the API server has no kind {} in {}",
             owner.kind, owner.api_version
         );
         return Err(ApiError::new(500, "", why));

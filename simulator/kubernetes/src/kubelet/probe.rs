@@ -68,10 +68,10 @@ pub enum UnsupportedSpec {
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
     /// The probe is not `httpGet`, `tcpSocket` or an exec of `etcdctl endpoint health`.
-    #[error("not modelled: a {0} that is not httpGet")]
+    #[error("not modelled: a {0} that is not httpGet, tcpSocket or `etcdctl endpoint health`")]
     NotHttp(&'static str),
     /// The probe refers to a named port that the container does not declare.
-    #[error("{probe} names port {port:?}, which the container does not have")]
+    #[error("the {probe} refers to port {port:?}, which the container does not declare")]
     NoPort {
         /// The probe's field in the container spec, such as `livenessProbe`.
         probe: &'static str,
@@ -352,7 +352,8 @@ mod tests {
     fn unsupported_probes_are_rejected() {
         let container = json!({"livenessProbe": {"exec": {"command": ["true"]}}});
         let refused = ProbeSettings::from_container(&container, ProbeKind::Liveness).unwrap_err();
-        assert_eq!(refused.to_string(), "not modelled: a livenessProbe that is not httpGet");
+        assert_eq!(refused.to_string(), "not modelled: a livenessProbe that is not httpGet, \
+            tcpSocket or `etcdctl endpoint health`");
         let container = json!({"readinessProbe": {"httpGet": {"port": "nope"}}});
         let refused = ProbeSettings::from_container(&container, ProbeKind::Readiness).unwrap_err();
         assert!(refused.to_string().contains("\"nope\""));

@@ -218,7 +218,7 @@ fn projected_volume(
             Volume::Files(files) => all.extend(files),
             _ => {
                 return Err(MountCause::NotModelled(
-                    "this source of a projected volume".to_owned(),
+                    "a projected volume with a source that does not provide files".to_owned(),
                 ));
             }
         }
@@ -235,7 +235,7 @@ fn downward_api_files(
     for item in source.items("/items") {
         let path = item.text("/fieldRef/fieldPath");
         let value = resolve_field_ref(pod, path, addresses)
-            .map_err(|_| MountCause::NotModelled(format!("fieldPath {path}")))?;
+            .map_err(|_| MountCause::NotModelled(format!("the downward API fieldPath {path}")))?;
         files.insert(item.text("/path").to_owned(), value.into_bytes());
     }
     Ok(files)

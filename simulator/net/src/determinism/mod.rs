@@ -43,24 +43,26 @@ pub enum NotDeterministic {
     TokioUnstable,
     /// ahash was used before its random source could be replaced.
     #[error(
-        "start a simulation: ahash was used before it could be seeded. Call \
+        "start a simulation: the `ahash` crate was used before the simulator could seed it. Call \
          simulator::determinism::prepare_process() first thing in main()"
     )]
     Ahash,
     /// std bypasses the `getrandom` override and gets entropy from the kernel.
     #[error(
-        "start a simulation: std bypasses this program's `getrandom` override. Build for a \
-         Linux target that links glibc dynamically, such as x86_64-unknown-linux-gnu"
+        "start a simulation: randomness cannot be seeded, because Rust's standard library \
+         bypasses the simulator's `getrandom`. Build for a Linux target that links glibc \
+         dynamically, such as x86_64-unknown-linux-gnu"
     )]
     Entropy,
     /// std bypasses the `clock_gettime` override and reads the kernel's clock.
     #[error(
-        "start a simulation: std bypasses this program's `clock_gettime` override. Build for a \
-         Linux target that links glibc dynamically, such as x86_64-unknown-linux-gnu"
+        "start a simulation: time cannot be simulated, because Rust's standard library bypasses \
+         the simulator's `clock_gettime`. Build for a Linux target that links glibc \
+         dynamically, such as x86_64-unknown-linux-gnu"
     )]
     ClockGettime,
     /// The simulation's thread or tokio runtime could not be created.
-    #[error("start a simulation: cannot create its thread or runtime")]
+    #[error("start a simulation: cannot create the simulation's thread or tokio runtime")]
     Thread(#[source] std::io::Error),
 }
 

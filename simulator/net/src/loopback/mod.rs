@@ -60,7 +60,7 @@ impl LoopbackNet {
             Some((range, claim))
         });
         let Some((range, claim)) = claimed else {
-            let text = "find a free 127.X.0.0/16 loopback range: none can be bound. Linux has these \
+            let text = "find a free 127.X.0.0/16 loopback range: every range is in use or unavailable. Linux has these \
                  addresses by default; other systems have only 127.0.0.1";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };

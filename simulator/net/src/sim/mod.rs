@@ -189,7 +189,7 @@ impl SimNet {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         self.shared.with_switch(|switch| switch.links.set_extra_latency(from_ip, to_ip, by));
         let link = self.describe_link(from, to);
-        self.shared.record_trace(format_args!("extra latency set to {by:?}: {link}"));
+        self.shared.record_trace(format_args!("extra latency of link {link} set to {by:?}"));
     }
 
     /// Sets the bandwidth of each connection. It affects only how long one etcd member takes to send a large database

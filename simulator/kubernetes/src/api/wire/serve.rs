@@ -76,7 +76,7 @@ async fn accept_connections(server: &HttpServer, listener: &mut dyn Listener) {
                     });
                 }
                 Err(error) => {
-                    server.trace.record("api", format_args!("failed to accept: {error}"));
+                    server.trace.record("api", format_args!("failed to accept a connection: {error}"));
                     break;
                 }
             },

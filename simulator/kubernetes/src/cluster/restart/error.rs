@@ -23,12 +23,14 @@ pub enum RestartFailure {
     Diverged { diff: String },
     /// Two undisturbed runs differ, so no difference can be blamed on a restart.
     #[error(
-        "two runs settled in different states; exclude random fields with `RestartCheck::ignore`:\n{diff}"
+        "two runs of the controller ended in different cluster states. If a field below is meant \
+         to be random, exclude it with `RestartCheck::ignore`:\n{diff}"
     )]
     NotRepeatable { diff: String },
     /// There was no write to restart after.
     #[error(
-        "the controller changed no object; check that it uses the given client, and that the setup gives it work"
+        "the controller changed no object, so no restart could be tested. Check that the \
+         controller uses the client passed to it, and that the setup creates an object to reconcile"
     )]
     NeverWrote,
     /// The controller kept changing objects, or kept sending a write that fails.
@@ -38,22 +40,25 @@ pub enum RestartFailure {
     )]
     NeverSettled { last_writes: Vec<String> },
     /// The controller, a task or a step panicked.
-    #[error("the controller, a task or a step {message}")]
+    #[error("the controller, a spawned task or a test step {message}")]
     Panicked { message: String },
     /// The setup (step 0) or a step did not finish within ten quiet periods.
     #[error("{} never finished", step_name(*.step))]
     StepTimedOut { step: usize },
     /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.
-    #[error("a CRD is missing, or the simulator does not model this:{}", list_requests(.what))]
+    #[error(
+        "the simulated cluster does not support these requests or features (for a custom \
+         resource, apply its CRD in the setup):{}", list_requests(.what)
+    )]
     NotServed { what: Vec<String> },
     /// The controller's future completed.
-    #[error("the controller returned; it must run until it is dropped")]
+    #[error("the controller's future completed, but `RestartCheck` needs a controller that runs until it is dropped")]
     Returned,
     /// The controller's ServiceAccount lacks a permission.
     #[error("RBAC denied these requests; add them to the controller's role:{}", list_requests(.requests))]
     Denied { requests: Vec<String> },
     /// The operating system refused to create the check's thread or runtime.
-    #[error("cannot create the check's thread or runtime: {0}")]
+    #[error("cannot create the thread or tokio runtime for `RestartCheck`: {0}")]
     Runtime(#[source] io::Error),
 }
 
