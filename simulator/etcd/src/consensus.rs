@@ -226,12 +226,12 @@ impl RaftNode {
         Some(now)
     }
 
-    /// Whether a sync is in flight. [`Self::finish_sync`] completes it.
+    /// Whether an fsync of the Raft log is in progress. [`Self::finish_sync`] completes it.
     pub(super) fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// Completes the sync in flight and returns the work that waited for it.
+    /// Completes the current fsync of the Raft log, and returns the Raft output that was held back until then.
     pub(super) fn finish_sync(&mut self) -> RaftOutput {
         let Some(syncing) = self.syncing.take() else { return RaftOutput::default() };
         self.dir.update(|dir| {

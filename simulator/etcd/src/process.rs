@@ -223,7 +223,7 @@ impl Process {
         *self.shared.calls.lock().entry(method).or_default() += 1;
     }
 
-    /// Stores `server`, so that the [`ProcessHandle`] handle of this process can query it.
+    /// Stores `server`, so that this process's [`ProcessHandle`] can query it.
     pub(super) fn register_server(&self, server: &Arc<Server>) {
         // A process starts one server.
         let _ = self.shared.server.set(Arc::downgrade(server));

@@ -136,10 +136,10 @@ pub trait ContainerRuntime: Send {
         files: &BTreeMap<String, Vec<u8>>,
     );
 
-    /// Sends a signal to a container. The exit is reported later as an [`RuntimeEvent`].
+    /// Sends a signal to a container. The exit is reported later as a [`RuntimeEvent`].
     fn signal(&mut self, container: ContainerId, signal: Signal);
 
-    /// Starts a probe attempt. The result is reported as an [`RuntimeEvent`] with the same token.
+    /// Starts a probe attempt. The result is reported as a [`RuntimeEvent`] with the same token.
     fn probe(&mut self, container: ContainerId, probe: &HttpProbe, token: u64);
 
     /// Returns the events since the last call, in order.

@@ -14,8 +14,8 @@ use crate::kubernetes::object::Meta;
 pub struct MissingServiceAccount;
 
 impl World {
-    /// Authorizes each operator of this world as the ServiceAccount in `manifest`, against the roles and bindings in
-    /// it. Its Roles and RoleBindings apply in `lease_namespace`, as if the operator were installed there.
+    /// Runs the operators as the ServiceAccount in `manifest`, with only the permissions that `manifest` grants. The
+    /// manifest's Roles and RoleBindings apply in `lease_namespace`, as if the operator were installed there.
     ///
     /// # Errors
     /// If `manifest` has no ServiceAccount.

@@ -63,7 +63,7 @@ pub(super) struct Member {
     ticks: TickSchedule,
     leadership: ObservedLeadership,
     effects: PendingSideEffects,
-    /// Whether a sync was requested through [`PendingSideEffects::sync`] and has not completed.
+    /// Whether an fsync was requested through [`PendingSideEffects::sync`] and has not finished.
     syncing: bool,
     stopped: bool,
 }
@@ -310,7 +310,7 @@ impl Member {
         self.advance(now);
     }
 
-    /// Completes the sync requested through [`PendingSideEffects::sync`].
+    /// Tells the member that the fsync which it requested through [`PendingSideEffects::sync`] has finished.
     pub(super) fn synced(&mut self, now: Duration) {
         if self.stopped || !self.raft.is_syncing() {
             return;
@@ -457,7 +457,7 @@ impl Member {
         }
     }
 
-    /// Decides which side wins where real etcd has a goroutine race. The result is pseudo-random but reproducible.
+    /// Returns a reproducible random boolean, for outcomes that in real etcd depend on a race between goroutines.
     pub(super) fn goroutine_race_coin_flip(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }

@@ -27,7 +27,7 @@ const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 pub(super) struct TickSchedule {
     heartbeat: Duration,
     last: Duration,
-    /// Ticks left until the planned wake-up. If more ticks than this have elapsed, the process must have been frozen.
+    /// Raft ticks until the member's next planned wake-up. If more ticks have elapsed, the process was paused.
     planned: u64,
     count: u64,
     /// When the cluster was last unsettled: a peer connected or disconnected, or a non-routine Raft message was seen.
@@ -166,7 +166,7 @@ impl Member {
         }
     }
 
-    /// Whether to pass the tick at time `at` on to Raft. Ticks are withheld to make up for skipped heartbeats.
+    /// Whether Raft gets the tick at time `at`. Some ticks are dropped, so that skipped heartbeats cause no election.
     pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
         (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }

@@ -71,7 +71,7 @@ struct Watcher {
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
-    /// `Some(true)` if a progress notification is due: no event was sent this interval. `None` if none were requested.
+    /// Whether a progress notification is due (no event was sent this interval). `None` if the client wants none.
     progress: Option<bool>,
 }
 

@@ -217,7 +217,7 @@ impl Server {
         (next, self.process.now())
     }
 
-    /// Returns `true` once, when the simulated disk sync in progress has finished by `now`.
+    /// Returns whether the simulated fsync has finished by `now`. Each fsync is reported only once.
     fn take_completed_disk_sync(&self, now: Duration) -> bool {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }

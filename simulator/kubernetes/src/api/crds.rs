@@ -20,7 +20,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// For this long after a CRD is established, requests to create its custom resources are delayed by this long.
+/// The delay of requests that create a custom resource while its CRD is new. A CRD is new for the same duration.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.

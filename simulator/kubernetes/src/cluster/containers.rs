@@ -22,22 +22,21 @@ use crate::{
 
 const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
 
-/// What a container does. No program runs in it.
+/// The simulated behavior of a container, chosen by the test. The container's real program never runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Behavior {
-    /// It passes its probes and runs until it is stopped. An init container exits with code 0.
+    /// The container passes its probes and runs until it is stopped. An init container exits with code 0.
     #[default]
     Healthy,
-    /// It fails its probes and runs until it is stopped, even if it is an init container.
+    /// The container fails its probes and runs until it is stopped, even if it is an init container.
     Hang,
-    /// It exits with this code, now and after every restart. Code 0 completes the pod of a Job.
+    /// The container exits with this code, now and after every restart. Code 0 completes the pod of a Job.
     Exit(i32),
-    /// Its image cannot be pulled. A container that is already running stays healthy.
+    /// The container's image cannot be pulled. A container that is already running stays healthy.
     PullError,
 }
 
-/// The behavior of containers.
 impl Cluster {
     /// Sets the behavior of all running and future containers whose `image` is exactly this text.
     pub fn set_image_behavior(&self, image: &str, behavior: Behavior) {
@@ -68,7 +67,7 @@ struct RunningContainer {
 
 pub(super) struct IdleRuntime {
     clock: Clock,
-    /// Tells the kubelets that there are events.
+    /// Wakes the kubelets when the runtime has new container events.
     wake: Arc<Notify>,
     /// Tells [`run_containers`] that a container has started.
     started: Arc<Notify>,
@@ -82,8 +81,8 @@ pub(super) struct IdleRuntime {
     container_count: u64,
 }
 
-/// Ends containers that exit right after their start. The runtime cannot do so itself, because only the pod's spec
-/// says which are init containers, and the API server is locked while a kubelet calls the runtime.
+/// Runs the task that makes short-lived containers, such as init containers, exit after they start. The runtime cannot
+/// do this: it would need the pod's spec, but the API server is locked while a kubelet calls the runtime.
 pub(super) async fn run_containers(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mutex<IdleRuntime>>) {
     let started = Arc::clone(&runtime.lock().started);
     loop {

@@ -19,7 +19,7 @@ use crate::api::ApiError;
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Requests {
-    /// `None` matches every write.
+    /// The verb and resource to match, or `None` to match every write.
     target: Option<(Verb, String)>,
     name: Option<String>,
     skip: usize,
@@ -83,8 +83,8 @@ impl Fault {
     }
 }
 
-/// Faults. They affect [`Cluster::controller_client`] and [`Cluster::service_account_client`], but not
-/// [`Cluster::client`]. Each method panics if it gets a kind, a singular or a qualified name as the resource.
+/// Fault injection. Faults affect [`Cluster::controller_client`] and [`Cluster::service_account_client`], but not
+/// [`Cluster::client`]. Each method panics unless the resource is a plain plural name, such as `deployments`.
 impl Cluster {
     /// Answers requests with a `Status` of this HTTP code, such as 409, 429 or 500. The API server never sees them.
     ///
@@ -168,7 +168,7 @@ impl Rule {
     }
 }
 
-/// All faults of a cluster, in the order of injection. Watches subscribe to its changes.
+/// All faults injected into a cluster, oldest first. Open watches are notified when a fault is added or healed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultTable(watch::Sender<Vec<Rule>>);
 
@@ -182,7 +182,7 @@ impl FaultTable {
         Fault { table: self.clone(), index }
     }
 
-    /// Fires the oldest fault that applies to `call` and that `select` accepts, given its index and effect.
+    /// Triggers the oldest fault that matches `call` and for which `select` returns `Some`, and returns that value.
     fn fire<T>(&self, call: &ApiRequest, select: impl Fn(usize, Effect) -> Option<T>) -> Option<T> {
         let mut chosen = None;
         // Counters do not concern the watches, so this reports no change.
@@ -223,7 +223,7 @@ impl FaultTable {
         self.fire(call, |_, effect| (effect == Effect::LoseReply).then_some(())).is_some()
     }
 
-    /// Applies present and future faults to a watch. `from` is the revision after which it starts, if it needs one.
+    /// Wraps a watch stream so that faults affect it, even later ones. `from` is the revision that it resumes from.
     pub(super) fn apply_to_watch(
         &self,
         call: &ApiRequest,

@@ -9,7 +9,6 @@ use crate::{
     object::Meta,
 };
 
-/// Manifests.
 impl Cluster {
     /// Applies the objects of a YAML or JSON manifest in order, with server-side apply. An object without a namespace
     /// goes to `default`. A new CRD is established at once, so the next document can use it.

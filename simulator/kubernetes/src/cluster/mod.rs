@@ -41,7 +41,7 @@ use crate::{
     },
 };
 
-/// The age of a cluster when the test gets it. By then, its nodes and default ServiceAccounts exist.
+/// How far a new cluster is backdated, so that its nodes and default ServiceAccounts exist when the test begins.
 const INITIAL_AGE: SignedDuration = SignedDuration::from_secs(1);
 const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many lines of recent activity a failed wait shows.
@@ -144,7 +144,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Creates a cluster of [`INITIAL_AGE`], and runs its control plane up to `now`.
+/// Creates a cluster that started [`INITIAL_AGE`] ago, and runs its control plane up to `now`.
 fn bootstrap(seed: u64, now: Timestamp, containers: &mut IdleRuntime) -> (ApiServer, ControlPlane) {
     let created = now - INITIAL_AGE;
     let mut api = ApiServer::new_at_time(seed, created);

@@ -34,14 +34,14 @@ pub struct ApiRequest {
     pub group: String,
     /// The plural name with any subresource, such as `pods` or `deployments/status`.
     pub resource: String,
-    /// `None` for a cluster-wide request.
+    /// The namespace, or `None` for a cluster-wide request.
     pub namespace: Option<String>,
-    /// `None` for a request to a collection, and for a create with `generateName`.
+    /// The object's name. `None` for a request to a collection, and for a create with `generateName`.
     pub name: Option<String>,
 }
 
 impl ApiRequest {
-    /// Returns `None` for a request that is not for a resource, such as discovery.
+    /// Parses an HTTP request. Returns `None` for a non-resource request, such as API discovery.
     pub(super) fn from_http(request: &Request) -> Option<Self> {
         let segments: Vec<&str> = request.uri().path().trim_matches('/').split('/').collect();
         let (group, rest) = match segments.as_slice() {

@@ -37,9 +37,9 @@ pub(super) type Account = (String, String);
 pub(super) enum Caller {
     Test,
     Controller {
-        /// `None` for the administrator.
+        /// The ServiceAccount that the controller runs as, or `None` for the cluster administrator.
         account: Option<Account>,
-        /// Set if a restart check runs the controller.
+        /// The controller's current process, if a `RestartCheck` runs the controller.
         process: Option<Process>,
     },
 }
@@ -209,7 +209,7 @@ impl Server {
         })
     }
 
-    /// Passes a controller's request to the API server. Returns `None` if the controller was killed before or by it.
+    /// Passes a controller's request to the API server. Returns `None` if the controller is dead before the reply.
     fn handle(&self, caller: &Caller, call: &ApiRequest, request: &Request) -> Option<ApiResponse> {
         let is_killed = || caller.process().is_some_and(Process::is_killed);
         // One lock covers the check, the write and the kill, so that no second write gets in between.

@@ -8,18 +8,17 @@ use tokio::time::timeout;
 
 use super::{Cluster, ClusterError, request::list_requests};
 
-/// How often a condition is checked while no object changes. It may depend on something outside the cluster.
+/// How often a wait rechecks its condition if no object changes, in case the condition depends on external state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waiting.
 impl Cluster {
     /// Sets how long each wait may take. The default is one minute.
     pub fn set_wait_timeout(&mut self, timeout: Duration) {
         self.wait_timeout = timeout;
     }
 
-    /// Waits until the object `name` exists and meets `condition`, and returns it. Build `api` on
-    /// [`Cluster::client`], so that the wait consumes no faults.
+    /// Waits until the object `name` exists and meets `condition`, and returns it. Create `api` from
+    /// [`Cluster::client`], so that this method's requests do not trigger faults meant for the controller.
     ///
     /// # Errors
     /// On timeout. The error shows the object's last state.

@@ -11,7 +11,7 @@ use super::{
 use crate::api::{ApiServer, ObjectChange, resource::JOBS};
 pub use crate::compat::controllers_unmodelled::*;
 
-/// Returns the first setting of a Job that the simulation does not implement. All of them are immutable.
+/// Returns the first setting of a Job that the simulator does not model. Such settings are immutable.
 pub(super) fn unmodelled_job_feature(job: &Value) -> Option<&'static str> {
     let spec = &job["spec"];
     let fields = ["podFailurePolicy", "successPolicy", "backoffLimitPerIndex"];

@@ -16,7 +16,7 @@ use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 /// `parallelism` must not exhaust the simulator's memory.
 const MAX_ACTIVE_PODS: i64 = 256;
 
-/// Returns the objects of `owners` that control the changed object, or that could adopt it.
+/// Returns the workloads to reconcile after a change: the changed object's controller, or those that could adopt it.
 pub(super) fn interested_owners(
     change: &ObjectChange,
     api: &ApiServer,
@@ -88,8 +88,7 @@ pub(super) fn build_pod(owner: &Value) -> Value {
     json!({"metadata": metadata, "spec": template["spec"]})
 }
 
-/// Adds `missing` copies of `pod` to the `active` pods of `owner`, and records an Event for each. Stops at the first
-/// error.
+/// Creates `missing` copies of `pod` for the workload `owner`, and records an Event for each. Stops at the first error.
 pub(super) fn create_pods(
     cluster: &mut ControllerClient,
     owner: &Value,
@@ -145,8 +144,8 @@ pub(super) fn delete_pod(cluster: &mut ControllerClient, owner: &Value, pod: &Va
     result.map(drop)
 }
 
-/// Sorts pods so that those to delete first come first: unscheduled, then pending, then unready pods. `preference`
-/// breaks ties, followed by the time since a pod became ready, its restarts and its age.
+/// Sorts pods into deletion order: unscheduled, then pending, then unready pods. Ties are broken by `preference`, then
+/// by the time since a pod became ready, its restarts and its age.
 pub(super) fn sort_for_deletion<K: Ord>(list: &mut [Arc<Value>], preference: impl Fn(&Value) -> K) {
     list.sort_by_cached_key(|pod| {
         let phase = ["Unknown", "Running"].iter().position(|it| *it == pods::phase(pod));

@@ -10,7 +10,7 @@ use crate::{
     runtime::ContainerRuntime,
 };
 
-/// What the kubelet's code for one pod needs from outside: the API client, the container runtime and node settings.
+/// The API client, container runtime and node settings that the kubelet uses while it syncs one pod.
 pub(super) struct PodContext<'a, 'b> {
     pub(super) cluster: &'a mut ControllerClient<'b>,
     pub(super) runtime: &'a mut dyn ContainerRuntime,

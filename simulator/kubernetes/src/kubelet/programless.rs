@@ -13,7 +13,7 @@ const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, Pr
 /// The volume sources that are mounted as an empty directory.
 const EMPTY_SOURCES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
-/// Returns the pod whose containers and volumes the kubelet sets up on `runtime`. It is never written back.
+/// Returns the pod as the kubelet runs it, simplified if `runtime` runs no programs. The stored pod is unchanged.
 pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) -> Arc<Value> {
     if runtime.runs_programs() {
         return Arc::clone(pod);

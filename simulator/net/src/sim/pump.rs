@@ -71,7 +71,7 @@ impl PacketForwardingTask {
     }
 }
 
-/// The time at which the pump must run next, unless a socket changes earlier.
+/// When the task that moves packets must run next, unless a socket changes earlier.
 enum NextWakeup {
     At(Instant),
     Never,

@@ -32,7 +32,7 @@ use crate::{
 /// Interval between checks for remaining objects of a terminating CRD.
 const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-/// [`ApiServer::install_crd`] makes a CRD look this old, because creates are delayed while their CRD is new.
+/// How far [`ApiServer::install_crd`] backdates a CRD, to avoid the delay on creating objects of a new CRD.
 const INSTALLED_CRD_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {

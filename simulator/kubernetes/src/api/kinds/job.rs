@@ -169,7 +169,7 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
     immutable.into_iter().filter(is_changed).map(cause).collect()
 }
 
-/// Returns a pod template without the fields that may change while a suspended Job has never started.
+/// Returns a pod template without its scheduling fields, which are mutable until a suspended Job first starts.
 fn without_scheduling(template: &Value) -> Value {
     let mut template = template.clone();
     for (path, fields) in [

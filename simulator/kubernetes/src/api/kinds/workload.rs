@@ -36,7 +36,7 @@ pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
     causes
 }
 
-/// `empty` is the error for an empty selector, or `None` if the kind allows one.
+/// Validates a workload's `spec.selector`. `empty` is the error for an empty selector, or `None` to allow one.
 pub(super) fn check_selector(spec: &Value, empty: Option<&str>, causes: &mut Vec<StatusCause>) {
     let selector = &spec["selector"];
     let missing = !selector.is_object();
@@ -70,7 +70,7 @@ pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
     }
 }
 
-/// Checks that no count in a Deployment's or ReplicaSet's status is negative or above the count that includes it.
+/// Validates the replica counts in a Deployment's or ReplicaSet's status, such as `0 <= readyReplicas <= replicas`.
 pub(super) fn validate_replica_counts(object: &Value) -> Vec<StatusCause> {
     let status = &object["status"];
     let mut causes = Vec::new();

@@ -18,7 +18,7 @@ pub(crate) enum RequestAttributes {
     NonResource { verb: String, path: String },
 }
 
-/// The attributes of a request for a resource. Those that do not apply are empty.
+/// The RBAC attributes of a resource request, such as its verb and namespace. Attributes that do not apply are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ResourceAttributes {
     pub(crate) verb: String,
@@ -69,7 +69,7 @@ impl RequestAttributes {
         }
     }
 
-    /// Creates the error for a denied request. `reason` is the authorizer's, and may be empty.
+    /// Creates the 403 error for a denied request. `reason` is the authorizer's explanation, and may be empty.
     pub(super) fn forbidden(&self, user: &User, reason: &str) -> ApiError {
         let (subject, action, details) = match self {
             Self::Resource(request) => {
@@ -98,7 +98,7 @@ impl RequestAttributes {
 }
 
 impl ResourceAttributes {
-    /// Returns the resource as rules name it, such as `pods` or `pods/status`.
+    /// Returns the resource as it is written in an RBAC rule, such as `pods` or `pods/status`.
     pub(super) fn resource_with_subresource(&self) -> String {
         let Self { resource, subresource, .. } = self;
         if subresource.is_empty() { resource.clone() } else { format!("{resource}/{subresource}") }
@@ -128,7 +128,7 @@ fn resource_verb(method: &Method, is_named: bool, query: &Query) -> &'static str
     }
 }
 
-/// Returns the name to which a field selector restricts a list or a watch, which lets `resourceNames` allow it.
+/// Returns the object name in the field selector of a list or watch. RBAC matches that name against `resourceNames`.
 fn selected_name(query: &Query) -> &str {
     let mut terms = query.get("fieldSelector").unwrap_or_default().split(',');
     let name = terms.find_map(|term| term.strip_prefix("metadata.name="));

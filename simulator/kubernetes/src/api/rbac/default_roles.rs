@@ -139,7 +139,7 @@ fn system_roles() -> Vec<Value> {
     objects.collect()
 }
 
-/// Returns `view`, `edit` and `admin`. Each aggregates the one before it, and every ClusterRole with its label.
+/// Returns the aggregated ClusterRoles `view`, `edit` (which includes `view`) and `admin` (which includes `edit`).
 fn user_facing_roles() -> Vec<Value> {
     let labels =
         |role: &str| json!({format!("rbac.authorization.k8s.io/aggregate-to-{role}"): "true"});

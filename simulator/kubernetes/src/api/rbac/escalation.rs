@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl ApiServer {
-    /// Checks a create (`live` is `None`) or an update. Accepts every object outside the RBAC API group.
+    /// Rejects a write of a role or binding that escalates the user's privileges. `live` is `None` for a create.
     pub(crate) fn check_no_escalation(
         &mut self,
         writer: &WriteContext,
@@ -104,7 +104,7 @@ impl ApiServer {
     }
 }
 
-/// Whether an update changes at most the fields that garbage collection uses.
+/// Whether an update leaves the object unchanged, apart from the metadata that garbage collection uses.
 fn has_same_content(object: &Value, live: &Value) -> bool {
     let content = |object: &Value| {
         let mut content = object.clone();

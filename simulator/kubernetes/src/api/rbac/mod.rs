@@ -47,8 +47,8 @@ impl ApiServer {
         self.rbac.unstored.push(Arc::new(object));
     }
 
-    /// Authorizes the requests whose `User-Agent` is `agent` as `username`. Unlike an `Impersonate-User` header, this
-    /// does not change the size of the requests, on which the latencies of a simulated network depend.
+    /// Treats each request with the `User-Agent` `agent` as coming from `username`. An `Impersonate-User` header would
+    /// make the requests larger, and so change their latency on the simulated network.
     pub fn authenticate_user_agent(&mut self, agent: &str, username: &str) {
         self.rbac.users_by_agent.insert(agent.to_owned(), username.to_owned());
     }

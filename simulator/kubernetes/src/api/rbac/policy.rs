@@ -16,7 +16,7 @@ use crate::{
     selector::selects,
 };
 
-/// A binding, and its subject that matches a user.
+/// A RoleBinding or ClusterRoleBinding that applies to a user, with the subject that matched the user.
 pub(super) struct Grant<'a> {
     pub(super) binding: &'a Value,
     subject: &'a Value,
@@ -66,7 +66,8 @@ impl ApiServer {
         self.aggregate(role, &[])
     }
 
-    /// No controller writes the rules of an unstored role, so they are aggregated on each use.
+    /// Returns the rules of `role`. If an aggregated role is not in storage, no controller fills in its rules, so they
+    /// are computed here.
     fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         if role["aggregationRule"].is_object() && role.uid().is_empty() {
             return self.aggregate(role, parents);
@@ -74,7 +75,7 @@ impl ApiServer {
         role["rules"].as_array().into_iter().flatten().collect()
     }
 
-    /// `parents` names the roles whose aggregation is in progress, which ends cycles.
+    /// Collects the rules that the `aggregationRule` of `role` selects. Skips the roles in `parents`, to avoid cycles.
     fn aggregate<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         let parents = [parents, &[role.name()]].concat();
         let mut candidates = BTreeMap::new();
@@ -95,7 +96,7 @@ impl ApiServer {
         rules
     }
 
-    /// Returns the stored, unstored and default objects of `r` in `namespace`, in that order.
+    /// Lists the roles or bindings in `namespace`: stored ones, then those added outside storage, then the defaults.
     fn rbac_objects<'a>(
         &'a self,
         r: &'a Resource,
@@ -129,7 +130,7 @@ fn is_subject(user: &User, subject: &Value, binding: &Value) -> bool {
     }
 }
 
-/// A ServiceAccount subject without a namespace is in the namespace of its RoleBinding.
+/// Returns the namespace of a ServiceAccount subject, which defaults to the namespace of its RoleBinding.
 fn subject_namespace<'a>(subject: &'a Value, binding: &'a Value) -> &'a str {
     subject["namespace"].as_str().unwrap_or_else(|| binding.namespace())
 }

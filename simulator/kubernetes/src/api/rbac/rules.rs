@@ -29,7 +29,7 @@ pub(super) fn allows(rule: &Value, request: &RequestAttributes) -> bool {
     }
 }
 
-/// `*/scale` matches that subresource of every resource. `pods/*` is not a wildcard.
+/// Whether an RBAC rule covers the requested resource. `*/scale` is a wildcard, but `pods/*` is not.
 fn matches_resource(pattern: &str, request: &ResourceAttributes) -> bool {
     match pattern.split_once('/') {
         None => pattern == "*" || (pattern == request.resource && request.subresource.is_empty()),
@@ -81,8 +81,8 @@ pub(super) fn format_go_strings(list: &[String]) -> String {
     format!("[{}]", quoted.join(" "))
 }
 
-/// Splits a rule into permissions with one verb and one target each. A wildcard stays as it is, so that only another
-/// wildcard covers it.
+/// Splits an RBAC rule into permissions with one verb and one target each. Wildcards are not expanded, so a user needs
+/// a wildcard in order to grant one.
 fn single_permissions(rule: &Value) -> Vec<RequestAttributes> {
     let mut names: Vec<&str> = strings(&rule["resourceNames"]).collect();
     if names.is_empty() {

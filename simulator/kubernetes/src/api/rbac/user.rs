@@ -20,8 +20,8 @@ impl User {
         Self::authenticated("kubernetes-admin", vec![PRIVILEGED_GROUP.to_owned()])
     }
 
-    /// Creates a user with the groups that the API server adds. A ServiceAccount gets its own groups only if `groups`
-    /// is empty.
+    /// Creates an authenticated user, and adds the implicit groups, such as `system:authenticated`. The groups of a
+    /// ServiceAccount are added only if `groups` is empty.
     pub(super) fn authenticated(name: &str, groups: Vec<String>) -> Self {
         let mut user = Self { name: name.to_owned(), groups };
         if let Some((namespace, _)) = user.service_account().filter(|_| user.groups.is_empty()) {

@@ -177,7 +177,7 @@ impl ApiServer {
         response
     }
 
-    /// Checks the verb `create`, which an update or a server-side apply also needs if the object does not exist.
+    /// Checks for the `create` permission, which an update or server-side apply needs if the object does not exist.
     pub(super) fn authorize_upsert(
         &mut self,
         call: &ParsedApiRequest,

@@ -133,7 +133,7 @@ impl HttpServer {
 }
 
 impl ApiServer {
-    /// Returns once the server may handle `request`.
+    /// Waits while the API server delays `request`, for example a read of a future `resourceVersion`.
     pub(crate) async fn wait_while_request_is_delayed(
         api: &Mutex<Self>,
         clock: Clock,

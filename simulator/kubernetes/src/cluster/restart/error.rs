@@ -9,7 +9,7 @@ use crate::cluster::{ApiRequest, request::list_requests};
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub struct RestartError {
-    /// The write after which the controller was restarted, and its number from 1. `None` in an undisturbed run.
+    /// The 1-based number and the request of the write that triggered the restart. `None` in a run without a restart.
     pub restart: Option<(usize, Box<ApiRequest>)>,
     pub failure: RestartFailure,
 }
@@ -21,13 +21,13 @@ pub enum RestartFailure {
     /// The restart changed the settled state: the controller is not idempotent.
     #[error("the cluster settled in a different state (- without the restart, + with it):\n{diff}")]
     Diverged { diff: String },
-    /// Two undisturbed runs differ, so no difference can be blamed on a restart.
+    /// Two runs without a restart ended in different states, so the effect of a restart cannot be measured.
     #[error(
         "two runs of the controller ended in different cluster states. If a field below is meant \
          to be random, exclude it with `RestartCheck::ignore`:\n{diff}"
     )]
     NotRepeatable { diff: String },
-    /// There was no write to restart after.
+    /// The controller made no write, so there was no point at which to restart it.
     #[error(
         "the controller changed no object, so no restart could be tested. Check that the \
          controller uses the client passed to it, and that the setup creates an object to reconcile"
@@ -42,7 +42,7 @@ pub enum RestartFailure {
     /// The controller, a task or a step panicked.
     #[error("the controller, a spawned task or a test step {message}")]
     Panicked { message: String },
-    /// The setup (step 0) or a step did not finish within ten quiet periods.
+    /// The test's setup (step 0) or a later step timed out. The limit is ten times `RestartCheck::quiet_period`.
     #[error("{} never finished", step_name(*.step))]
     StepTimedOut { step: usize },
     /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.

@@ -27,15 +27,15 @@ use super::{
     service::{Account, Caller},
 };
 
-/// Longer than the five minutes after which many controllers requeue.
+/// How long a controller must make no write to count as settled. Exceeds the common requeue interval of five minutes.
 const DEFAULT_QUIET_PERIOD: Duration = Duration::from_secs(6 * 60);
-/// The controller must settle within this many quiet periods after each step.
+/// The time limit for the controller to stop writing after a test step, as a multiple of `RestartCheck::quiet_period`.
 const MAX_QUIET_PERIODS: u32 = 10;
-/// Ends a run with a write loop early. Waiting for the timeout would take minutes of real time.
+/// The maximum number of writes per run. Without it, a write loop would take minutes of real time to time out.
 const MAX_WRITES: usize = 1_000;
-/// How long the controller is down.
+/// The delay between killing the controller and starting it again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-/// Unoptimized controller futures are large.
+/// The stack size of the check's thread. Controller futures are large in debug builds.
 const STACK_BYTES: usize = 8 << 20;
 
 /// Checks that a controller reaches the same state wherever it crashes.
@@ -69,7 +69,6 @@ impl<F: AsyncFn(&Cluster) + Send> Step for F {
     }
 }
 
-/// The result of one run.
 struct Outcome {
     /// The settled state after the setup and after each step.
     states: Vec<ClusterState>,
@@ -77,8 +76,8 @@ struct Outcome {
 }
 
 impl<'a> RestartCheck<'a> {
-    /// `setup` prepares each new cluster before the controller starts. `controller` runs the controller with the given
-    /// client until it is dropped, and must create all in-memory state anew on each call.
+    /// Creates a check. `setup` prepares each new cluster before the controller starts. `controller` must run the
+    /// controller with the given client until it is dropped, and must keep no in-memory state between calls.
     pub fn new<F: Future<Output = ()> + 'a>(
         setup: impl AsyncFn(&Cluster) + Send + 'a,
         controller: impl Fn(Client) -> F + Send + 'a,
@@ -241,7 +240,7 @@ impl<'a> RestartCheck<'a> {
         timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled())
     }
 
-    /// The time in which the controller is down must not count as quiet.
+    /// Returns how long the controller must make no write to count as settled, plus its downtime during a restart.
     fn quiet_time(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }

@@ -19,15 +19,15 @@ use crate::{
     object::Meta,
 };
 
-/// How many writes the error about a controller that never settles shows.
+/// The number of recent writes that [`RestartFailure::NeverSettled`] lists.
 const SHOWN_WRITES: usize = 5;
 
 #[derive(Default)]
 struct Record {
     writes: Vec<ApiRequest>,
-    /// The writes and the failed attempts to write, with their HTTP codes. Both mean that there is work left.
+    /// Successful and failed writes, with their HTTP codes. Either kind shows that the controller is still working.
     attempts: Vec<String>,
-    /// The generated names of the objects written. A status can mention one after the object is gone.
+    /// The names that written objects got from `generateName`. Kept because a status may mention a deleted object.
     generated_names: BTreeSet<String>,
     /// The requests for a resource or feature that the cluster does not serve.
     unserved: BTreeSet<String>,
@@ -35,7 +35,7 @@ struct Record {
     kills: u32,
 }
 
-/// The writes of all processes of the controller in one run. Clones share them.
+/// The log of a controller's writes in one test run, across its restarts. Clones share the same log.
 #[derive(Clone)]
 pub(super) struct WriteLog(watch::Sender<Record>);
 
@@ -104,7 +104,7 @@ impl Process {
         self.log.wait_for(|record| record.kills > self.earlier_kills).await;
     }
 
-    /// Makes a watch deliver nothing more, not even its end, once the process is killed.
+    /// Wraps a watch stream so that it hangs forever once the controller is killed.
     pub(in crate::cluster) fn silence_when_killed(
         self,
         mut events: BoxStream<'static, Bytes>,
@@ -116,7 +116,7 @@ impl Process {
         stream::poll_fn(poll).boxed()
     }
 
-    /// Records `call` as a write if it changed a compared object, which may kill the process.
+    /// Logs a request of the controller, and kills the controller if this is the write chosen for the restart.
     pub(in crate::cluster) fn record_request(
         &self,
         call: &ApiRequest,

@@ -24,10 +24,10 @@ use crate::{
 /// Replaces the five random characters that the API server appends to `generateName`.
 const GENERATED_SUFFIX: &str = "*****";
 
-/// Like [`GENERATED_SUFFIX`], in the name of an object that no longer exists.
+/// Replaces the random `generateName` suffix in the name of an object that no longer exists.
 const DELETED_SUFFIX: &str = "#####";
 
-/// Fields that the API server, the scheduler or a kubelet assigns, in any object that has or copies them.
+/// Fields whose values are not compared, because the API server, the scheduler or a kubelet assigns them.
 const ASSIGNED_FIELDS: [&str; 8] = [
     "containerID",
     "healthCheckNodePort",
@@ -39,7 +39,7 @@ const ASSIGNED_FIELDS: [&str; 8] = [
     "volume.kubernetes.io/selected-node",
 ];
 
-/// Patterns of assigned values within any text, and their replacements.
+/// Patterns for values that the cluster assigns, each with the placeholder that replaces it before states are compared.
 static ASSIGNED_TEXTS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     let patterns = [
         ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
@@ -51,18 +51,18 @@ static ASSIGNED_TEXTS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     run_with_fixed_entropy(|| patterns.map(compile))
 });
 
-/// The values of an object as JSON, by JSON pointer.
+/// A flattened object: maps the JSON pointer of each leaf field to its value as JSON text.
 type Fields = BTreeMap<String, String>;
 
 /// The compared objects, by `KIND NAMESPACE/NAME`. Several objects can share a key if their names were generated.
 pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
 
-/// When each object was created, by UID. This stands in for the UID in the comparison.
+/// Maps each object's UID to the test step in which it was created. Runs compare that step, because UIDs differ.
 #[derive(Default)]
 pub(super) struct ObjectAges(BTreeMap<String, String>);
 
 impl ObjectAges {
-    /// Records that the objects not seen before were created at the time `when`.
+    /// Records `when`, such as "by the setup", as the creation step of each object that is new since the last call.
     pub(super) fn record(&mut self, api: &ApiServer, when: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
             self.0.entry(object.uid().to_owned()).or_insert_with(|| format!("<created {when}>"));
@@ -74,7 +74,7 @@ pub(super) fn step_name(number: usize) -> String {
     if number == 0 { "the setup".to_owned() } else { format!("step {number}") }
 }
 
-/// Returns what the controllers and kubelets could not simulate.
+/// Returns the messages of all `NotModelled` Events, which name features that the simulator lacks.
 pub(super) fn unmodelled_features(api: &ApiServer) -> BTreeSet<String> {
     let events = api.list(&EVENTS, None);
     let unmodelled = events.iter().filter(|it| it["reason"] == NOT_MODELLED_REASON);
@@ -95,7 +95,8 @@ pub(super) fn generated_name(object: &Value) -> Option<String> {
 }
 
 impl ClusterState {
-    /// `generated` has the generated names of objects that may be gone. `ignored` has pairs of kind and JSON pointer.
+    /// Captures the cluster's objects for comparison. `generated` lists names from `generateName`, including those of
+    /// deleted objects. `ignored` lists the fields to leave out, as (kind, JSON pointer).
     pub(super) fn capture(
         api: &ApiServer,
         generated: BTreeSet<String>,
@@ -228,7 +229,7 @@ fn flatten(path: &str, value: &Value, fields: &mut Fields) {
     }
 }
 
-/// Describes the first pair of states that differ. Both lists have a state for the setup and one for each step.
+/// Compares the cluster states of two runs after the setup and after each step, and describes the first mismatch.
 pub(super) fn diff(expected: &[ClusterState], actual: &[ClusterState]) -> Option<String> {
     expected.iter().zip(actual).enumerate().find_map(|(step, (expected, actual))| {
         let keys: BTreeSet<&String> = expected.0.keys().chain(actual.0.keys()).collect();

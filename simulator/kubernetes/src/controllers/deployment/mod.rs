@@ -76,7 +76,7 @@ fn deployment_of_pod(api: &ApiServer, pod: &Value) -> Option<ObjectKey> {
     (owner.kind == DEPLOYMENTS.kind).then(|| ObjectKey::new(pod.namespace(), &owner.name))
 }
 
-/// The state of one reconcile.
+/// The working state while one Deployment is reconciled.
 struct DeploymentSync<'a, 'c> {
     cluster: &'a mut ControllerClient<'c>,
     /// The Deployment, with the status and the revision annotation that the reconcile writes at its end.

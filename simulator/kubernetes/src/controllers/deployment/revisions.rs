@@ -54,7 +54,7 @@ fn template_with_hash(owner: &Value, hash: &str) -> Value {
 }
 
 impl DeploymentSync<'_, '_> {
-    /// Gives the ReplicaSet of the current template, if it exists, the newest revision and the Deployment's settings.
+    /// Updates the revision number and settings of the ReplicaSet that has the current pod template, if there is one.
     pub(super) fn sync_revision(&mut self) -> ApiResult {
         let Some(new) = self.new else { return Ok(()) };
         let mut set = (*self.sets[new]).clone();

@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl DeploymentSync<'_, '_> {
-    /// Whether `spec.replicas` has changed since a ReplicaSet that has replicas was last resized.
+    /// Whether the Deployment's `spec.replicas` has changed since one of its non-empty ReplicaSets was last resized.
     pub(super) fn is_scaling(&self) -> bool {
         let mut desired = self.active_sets().into_iter().filter_map(|it| self.sized_for(it));
         desired.any(|desired| desired != self.spec.replicas)
@@ -76,7 +76,7 @@ impl DeploymentSync<'_, '_> {
         active.into_iter().zip(sizes).try_for_each(|(index, size)| self.resize(index, size))
     }
 
-    /// Returns the size, rounded to the nearest integer, that keeps a ReplicaSet's share of `allowed` pods.
+    /// Returns a ReplicaSet's rounded size when the Deployment scales proportionally to a total of `allowed` pods.
     fn proportional_size(&self, index: usize, allowed: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);

@@ -53,7 +53,7 @@ fn expiry(job: &Value) -> Option<Timestamp> {
     finished.checked_add(SignedDuration::from_secs(ttl)).ok()
 }
 
-/// Removes the tracking finalizer from the pods that no Job will count any more.
+/// The controller that removes the Job tracking finalizer from pods that no longer belong to a running Job.
 #[derive(Debug, Default)]
 pub(crate) struct OrphanedJobPodController;
 

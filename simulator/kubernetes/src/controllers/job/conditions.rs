@@ -11,7 +11,7 @@ use crate::controllers::{
     workload::{integer, replace_condition},
 };
 
-/// The condition that records each outcome, and the one that follows it when all pods have ended.
+/// The Job condition types for success and failure, as (set once the outcome is known, set once all pods have ended).
 const OUTCOMES: [(&str, &str); 2] = [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
 const SUCCESS_TARGET: &str = "SuccessCriteriaMet";
 const FAILURE_TARGET: &str = "FailureTarget";
@@ -46,7 +46,7 @@ impl JobSync<'_, '_> {
         self.set_condition(kind, "True", reason, message);
     }
 
-    /// With `restartPolicy: OnFailure`, the restarts of containers count towards the limit as well as failed pods.
+    /// Whether the Job has exceeded `backoffLimit`. With `restartPolicy: OnFailure`, container restarts count too.
     fn exceeds_backoff_limit(&self) -> bool {
         let limit = integer(&self.job, "/spec/backoffLimit");
         let running =

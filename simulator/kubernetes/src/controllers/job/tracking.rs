@@ -57,7 +57,7 @@ impl JobSync<'_, '_> {
         Ok(())
     }
 
-    /// Returns the status field that counts `pod`, or `None` if the pod has not ended.
+    /// Returns the Job's status counter for `pod` (`succeeded` or `failed`), or `None` if the pod has not ended.
     fn counter_for(&self, pod: &Value) -> Option<&'static str> {
         let is_given_up = self.replaces_terminating_pods() || self.is_outcome_decided();
         match pods::phase(pod) {
