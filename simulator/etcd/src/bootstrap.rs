@@ -34,7 +34,7 @@ pub(super) fn initial_members(cluster: &BTreeMap<String, Vec<Url>>, token: &str)
 
 /// Creates the data directory for an initial member of a new cluster. The Raft log starts with one committed "add
 /// member" entry for each of `members`.
-pub(super) fn found(member_id: u64, members: &[PbMember]) -> DataDir {
+pub(super) fn bootstrap_data_dir(member_id: u64, members: &[PbMember]) -> DataDir {
     let cluster = identity::cluster_id(members.iter().map(|member| member.id));
     let changes = members.iter().map(|member| Change::Add(member.clone()));
     let entries: Vec<Entry> =
@@ -49,7 +49,7 @@ pub(super) fn found(member_id: u64, members: &[PbMember]) -> DataDir {
 
 /// Creates the data directory for a member that joins an existing cluster. The member must contact `peers` to receive
 /// the Raft log, but its own log is empty and lists no members. The peers' URLs are therefore stored outside the log.
-pub(super) fn join(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
+pub(super) fn joining_member_data_dir(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
     let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(DataDirIdentity { member: member_id, cluster });
     DataDir { identity, remotes, ..DataDir::default() }
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn new_data_dir_replays_to_its_initial_members() {
-        let data = found(three_members()[0].id, &three_members());
+        let data = bootstrap_data_dir(three_members()[0].id, &three_members());
         let state = replay(&data, QUIRKS(), 1);
         assert_eq!(state.members.list(), three_members());
         assert_eq!(state.cluster, identity::cluster_id(three_members().iter().map(|m| m.id)));
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_forced_new_cluster_has_one_member_and_the_same_ids() {
         let own = three_members()[1].id;
-        let mut data = found(own, &three_members());
+        let mut data = bootstrap_data_dir(own, &three_members());
         let before = replay(&data, QUIRKS(), 1);
         force_new_cluster(&mut data, &before.members);
         let after = replay(&data, QUIRKS(), 1);

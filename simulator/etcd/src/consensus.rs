@@ -10,7 +10,7 @@ use raft::{
 };
 
 use super::{
-    disk::Dir,
+    disk::DataDirHandle,
     raft_log::{LogWrite, RaftLog},
 };
 
@@ -19,7 +19,7 @@ const MAX_MESSAGE_BYTES: u64 = 512 * 1024;
 
 pub(super) struct RaftNode {
     node: RawNode<RaftLog>,
-    dir: Dir,
+    dir: DataDirHandle,
     seed: u64,
     syncing: Option<PendingSync>,
     written_commit: u64,
@@ -67,7 +67,7 @@ impl RaftNode {
         applied: u64,
         timing: RaftTiming,
         seed: u64,
-        dir: Dir,
+        dir: DataDirHandle,
     ) -> Self {
         log.set_conf_state(members);
         let config = Config {

@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        disk::{DataDirIdentity, Dir},
+        disk::{DataDirIdentity, DataDirHandle},
         raft_log::LogWrite,
     };
 
@@ -108,7 +108,7 @@ mod tests {
         let hard_state = Some(HardState { commit: terms.len() as u64, ..HardState::default() });
         dir.log.write(&LogWrite { hard_state, entries: entries.collect(), snapshot: None });
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
-        Dir::locate(&disks, "/data/1").create(dir);
+        DataDirHandle::locate(&disks, "/data/1").create(dir);
         disk
     }
 
@@ -148,7 +148,7 @@ mod tests {
     fn a_database_with_a_flipped_bit_counts_only_where_flips_are_ignored() {
         let disk = disk_with_entries(&[1], "");
         let disks = BTreeMap::from([("/data".to_owned(), disk.clone())]);
-        Dir::locate(&disks, "/data/1").update(|dir| dir.damaged = true);
+        DataDirHandle::locate(&disks, "/data/1").update(|dir| dir.damaged = true);
         assert_eq!(disk.without_bit_flips().data_dir_summaries().len(), 1);
         assert_eq!(disk.data_dir_summaries(), []);
     }

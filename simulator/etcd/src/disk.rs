@@ -204,12 +204,12 @@ impl Disk {
 
 /// A handle to one data directory on a disk.
 #[derive(Clone, Debug)]
-pub(super) struct Dir {
+pub(super) struct DataDirHandle {
     disk: Disk,
     path: String,
 }
 
-impl Dir {
+impl DataDirHandle {
     /// Finds the data directory at the absolute `path`. `disks` maps mount paths to disks. If several mounts contain
     /// `path`, the innermost mount is used. If no mount contains `path`, the directory is on a new, empty disk.
     pub(super) fn locate(disks: &BTreeMap<String, Disk>, path: &str) -> Self {
@@ -273,7 +273,7 @@ mod tests {
             ("/var/lib/etcd".to_owned(), inner.clone()),
         ]);
         let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
-        Dir::locate(&disks, "/var/lib/etcd/data")
+        DataDirHandle::locate(&disks, "/var/lib/etcd/data")
             .create(DataDir { identity, ..DataDir::default() });
         assert!(outer.has_no_wal());
         assert_eq!(inner.member_and_cluster_ids("data"), Some((1, 2)));
@@ -284,14 +284,14 @@ mod tests {
         let disk = Disk::new();
         let disks = BTreeMap::from([("/var/lib/et".to_owned(), disk.clone())]);
         let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
-        Dir::locate(&disks, "/var/lib/etcd").create(DataDir { identity, ..DataDir::default() });
+        DataDirHandle::locate(&disks, "/var/lib/etcd").create(DataDir { identity, ..DataDir::default() });
         assert!(disk.has_no_wal());
     }
 
     #[test]
     fn data_dir_lock_is_exclusive() {
         let disks = BTreeMap::from([("/var/lib/etcd".to_owned(), Disk::new())]);
-        let lock = |path| Dir::locate(&disks, path).try_lock();
+        let lock = |path| DataDirHandle::locate(&disks, path).try_lock();
         let held = lock("/var/lib/etcd/a").expect("it is free");
         assert!(lock("/var/lib/etcd/a").is_none());
         assert!(lock("/var/lib/etcd/b").is_some());

@@ -9,7 +9,7 @@ use etcd_client::proto::PbMember;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    bootstrap::{found, initial_members, join},
+    bootstrap::{bootstrap_data_dir, initial_members, joining_member_data_dir},
     config::Config,
     disk::DataDir,
     identity::cluster_id,
@@ -75,7 +75,7 @@ async fn bootstrap_new_cluster(
     }
     let id = cluster_id(members.iter().map(|member| member.id));
     process.trace(format_args!("bootstraps cluster {id:x} with {} members", members.len()));
-    Ok(found(own, &members))
+    Ok(bootstrap_data_dir(own, &members))
 }
 
 /// Joins an existing cluster, taking the member ID from that cluster's member list.
@@ -99,7 +99,7 @@ async fn join_existing(
     })?;
     check_version_with_peers(process, config, version, &existing, own).await?;
     process.trace(format_args!("joins cluster {cluster_id:x}"));
-    Ok(join(own, cluster_id, &existing))
+    Ok(joining_member_data_dir(own, cluster_id, &existing))
 }
 
 /// Finds the member ID for each name in `--initial-cluster`, by looking for the member in `existing` with the same peer

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     bootstrap::initial_members,
-    disk::{DataDir, DataDirIdentity, Dir, Disk},
+    disk::{DataDir, DataDirIdentity, DataDirHandle, Disk},
     identity::cluster_id,
     member::encode_snapshot,
     membership::Membership,
@@ -52,7 +52,7 @@ pub fn restore(
         value(name).ok_or_else(|| RestoreError::Arguments(format!("{name} is missing")))
     };
     let data_dir = needed("--data-dir")?;
-    let dir = Dir::locate(disks, &data_dir);
+    let dir = DataDirHandle::locate(disks, &data_dir);
     if dir.read().identity.is_some() {
         return Err(RestoreError::NotEmpty(data_dir));
     }

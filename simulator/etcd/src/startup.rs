@@ -15,10 +15,10 @@ use super::{
     command::Op,
     config::Config,
     crash::EtcdPanic,
-    disk::{DataDir, Dir},
+    disk::{DataDir, DataDirHandle},
     failure::Failure,
     first_start::create_initial_data_dir,
-    member::{Beginning, Member},
+    member::{MemberStartInputs, Member},
     peers::{self, Peers},
     process::{LogLevel, Process},
     server::Server,
@@ -70,7 +70,7 @@ pub(super) async fn run_etcd_process(process: Arc<Process>, launch: LaunchOption
     process.log(LogLevel::Info, "Running: ", &[("args", &argv.join(" "))]);
     process
         .trace(format_args!("starts: etcd {version} {}", argv.get(1..).unwrap_or(&[]).join(" ")));
-    let dir = Dir::locate(&disks, &config.data_dir);
+    let dir = DataDirHandle::locate(&disks, &config.data_dir);
     let starting = async {
         let lock = lock_data_dir(&dir).await;
         start_server(&process, config, version, seed, dir).await.map(|server| (server, lock))
@@ -110,7 +110,7 @@ pub(super) async fn run_etcd_process(process: Arc<Process>, launch: LaunchOption
 }
 
 /// Waits for an exclusive lock on the data dir, as etcd does when it opens its database.
-async fn lock_data_dir(dir: &Dir) -> Arc<()> {
+async fn lock_data_dir(dir: &DataDirHandle) -> Arc<()> {
     loop {
         match dir.try_lock() {
             Some(lock) => return lock,
@@ -124,7 +124,7 @@ async fn start_server(
     config: Config,
     version: Version,
     seed: u64,
-    dir: Dir,
+    dir: DataDirHandle,
 ) -> Result<Arc<Server>, StartupError> {
     let peer_ports = bind_listeners(process, &config.listen_peer).await?;
     let client_ports = bind_listeners(process, &config.listen_client).await?;
@@ -142,7 +142,7 @@ async fn start_server(
     process.trace(format_args!("is member {id:x} of cluster {cluster:x}"));
     let (unix_millis, remotes) = (process.unix_millis(), data.remotes.clone());
     let dial_timeout = config.peer_dial_timeout();
-    let inputs = Beginning { id, version, config, seed, unix_millis, dir, data, is_first, state };
+    let inputs = MemberStartInputs { id, version, config, seed, unix_millis, dir, data, is_first, state };
     let member = Member::start(inputs, process.now());
     let peers = Peers::new(Arc::clone(process), id, cluster, remotes, dial_timeout);
     let server = Server::new(Arc::clone(process), member, peers);
@@ -190,7 +190,7 @@ async fn open_data_dir(
     process: &Process,
     config: &Config,
     version: Version,
-    dir: &Dir,
+    dir: &DataDirHandle,
 ) -> Result<(DataDir, bool), StartupError> {
     let mut data = dir.read();
     if data.identity.is_some() {

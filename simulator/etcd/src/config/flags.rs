@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::version::Quirks;
 
-use super::Refused;
+use super::ConfigError;
 
 /// Flags that both etcd 3.5 and 3.6 have, from their `--help`.
 #[rustfmt::skip]
@@ -114,29 +114,29 @@ pub(super) fn flag_type(name: &str, quirks: Quirks) -> Option<FlagType> {
 pub(super) fn parse(
     arguments: &[String],
     quirks: Quirks,
-) -> Result<BTreeMap<String, String>, Refused> {
+) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut values = BTreeMap::new();
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         let bare = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
         let Some(bare) = bare.filter(|bare| !bare.is_empty()) else {
-            return Err(Refused::from_invalid_flags(format!("'{argument}' is not a valid flag")));
+            return Err(ConfigError::from_invalid_flags(format!("'{argument}' is not a valid flag")));
         };
         let (name, inline) = bare.split_once('=').unzip();
         let name = name.unwrap_or(bare);
         if matches!(name, "h" | "help") {
-            return Err(Refused { code: 0, words: vec!["Usage: etcd [flags]".to_owned()] });
+            return Err(ConfigError { code: 0, words: vec!["Usage: etcd [flags]".to_owned()] });
         }
         let Some(kind) = flag_type(name, quirks) else {
-            return Err(Refused::usage_error(format!("flag provided but not defined: -{name}")));
+            return Err(ConfigError::usage_error(format!("flag provided but not defined: -{name}")));
         };
-        let missing = || Refused::usage_error(format!("flag needs an argument: -{name}"));
+        let missing = || ConfigError::usage_error(format!("flag needs an argument: -{name}"));
         let value = match inline {
             Some(value) => value,
             None if kind == FlagType::Switch => "true",
             None => arguments.next().ok_or_else(missing)?.as_str(),
         };
-        validate_value(name, kind, value).map_err(Refused::usage_error)?;
+        validate_value(name, kind, value).map_err(ConfigError::usage_error)?;
         values.insert(name.to_owned(), value.to_owned());
     }
     Ok(values)
@@ -147,7 +147,7 @@ pub(super) fn add_flags_from_environment(
     values: &mut BTreeMap<String, String>,
     environment: &BTreeMap<String, String>,
     quirks: Quirks,
-) -> Result<(), Refused> {
+) -> Result<(), ConfigError> {
     for (variable, value) in environment {
         let Some(name) = variable.strip_prefix("ETCD_") else { continue };
         let name = name.to_lowercase().replace('_', "-");
@@ -157,7 +157,7 @@ pub(super) fn add_flags_from_environment(
         }
         validate_value(&name, kind, value).map_err(|problem| {
             let problem = format!("invalid value {value:?} for {variable}: {problem}");
-            Refused::from_invalid_flags(problem)
+            ConfigError::from_invalid_flags(problem)
         })?;
         values.insert(name, value.clone());
     }

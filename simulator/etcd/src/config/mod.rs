@@ -91,12 +91,12 @@ pub(super) struct Config {
 
 /// An invalid configuration, described by the exit code and output that etcd would produce for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refused {
+pub(super) struct ConfigError {
     pub(super) code: i32,
     pub(super) words: Vec<String>,
 }
 
-impl Refused {
+impl ConfigError {
     fn usage_error(problem: String) -> Self {
         Self { code: 2, words: vec![problem, "Usage:".to_owned()] }
     }
@@ -117,12 +117,12 @@ impl Config {
         environment: &BTreeMap<String, String>,
         files: &BTreeMap<String, Vec<u8>>,
         version: Version,
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, ConfigError> {
         let quirks = version.quirks();
         let program = argv.first().filter(|first| !first.starts_with('-'));
         let mut values = flags::parse(&argv[usize::from(program.is_some())..], quirks)?;
         if values.get("version").is_some_and(|value| is_true(value)) {
-            return Err(Refused { code: 0, words: vec![format!("etcd Version: {version}")] });
+            return Err(ConfigError { code: 0, words: vec![format!("etcd Version: {version}")] });
         }
         let file = values.get("config-file").or_else(|| environment.get("ETCD_CONFIG_FILE"));
         let from_file = file.filter(|file| !file.is_empty()).cloned();
@@ -161,16 +161,16 @@ impl Config {
         Duration::from_secs(1) + self.election
     }
 
-    fn validate(&self) -> Result<(), Refused> {
+    fn validate(&self) -> Result<(), ConfigError> {
         for url in self.listen_peer.iter().chain(&self.listen_client).chain(&self.listen_metrics) {
             if url.host() != "localhost" && url.host().parse::<std::net::IpAddr>().is_err() {
                 let problem = format!("expected IP in URL for binding ({url})");
-                return Err(Refused::from_invalid_flags(problem));
+                return Err(ConfigError::from_invalid_flags(problem));
             }
         }
         let secure = self.listen_client.iter().find(|url| url.is_secure());
         if let Some(url) = secure.filter(|_| self.tls.is_none()) {
-            return Err(Refused::from_invalid_flags(format!(
+            return Err(ConfigError::from_invalid_flags(format!(
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
             )));
         }
@@ -178,17 +178,17 @@ impl Config {
         for (flag, value) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
             if value == 0 {
                 let problem = format!("--{flag} must be >0 (set to 0ms)");
-                return Err(Refused::from_invalid_flags(problem));
+                return Err(ConfigError::from_invalid_flags(problem));
             }
         }
         if 5 * heartbeat > election {
-            return Err(Refused::from_invalid_flags(format!(
+            return Err(ConfigError::from_invalid_flags(format!(
                 "--election-timeout[{election}ms] should be at least as 5 times as \
                  --heartbeat-interval[{heartbeat}ms]"
             )));
         }
         if election > u128::from(MAX_ELECTION_MS) {
-            return Err(Refused::from_invalid_flags(format!(
+            return Err(ConfigError::from_invalid_flags(format!(
                 "--election-timeout[{election}ms] is too long, and should be set less than \
                  {MAX_ELECTION_MS}ms"
             )));
@@ -204,7 +204,7 @@ struct FlagValues {
 }
 
 impl FlagValues {
-    fn to_config(&self, quirks: Quirks) -> Result<Config, Refused> {
+    fn to_config(&self, quirks: Quirks) -> Result<Config, ConfigError> {
         // An empty `--name` is used as is, not replaced by the default.
         let name = self.values.get("name").map_or(DEFAULT_NAME, String::as_str).to_owned();
         let advertise_peer = self.get_urls("initial-advertise-peer-urls", DEFAULT_PEER_URL)?;
@@ -218,7 +218,7 @@ impl FlagValues {
         if listens_explicitly && !self.values.contains_key("advertise-client-urls") {
             let problem =
                 "--advertise-client-urls is required when --listen-client-urls is set explicitly";
-            return Err(Refused::from_invalid_flags(problem));
+            return Err(ConfigError::from_invalid_flags(problem));
         }
         let own = advertise_peer.iter().map(|url| format!("{name}={url}")).collect::<Vec<_>>();
         // An empty `--initial-cluster` means no members, not the default.
@@ -265,31 +265,31 @@ impl FlagValues {
         usize::try_from(self.get_number(flag, default)).unwrap_or(usize::MAX)
     }
 
-    fn check_log_level(&self) -> Result<(), Refused> {
+    fn check_log_level(&self) -> Result<(), ConfigError> {
         let level = self.get_string("log-level", "info");
         if LOG_LEVELS.contains(&level.to_lowercase().as_str()) {
             return Ok(());
         }
         let message = format!("panic: unrecognized level: {level:?}");
         let words = vec![message, String::new(), "goroutine 1 [running]:".to_owned()];
-        Err(Refused { code: 2, words })
+        Err(ConfigError { code: 2, words })
     }
 
-    fn check_auto_compaction_mode(&self) -> Result<(), Refused> {
+    fn check_auto_compaction_mode(&self) -> Result<(), ConfigError> {
         match self.values.get("auto-compaction-mode").map(String::as_str) {
             None | Some("periodic" | "revision") => Ok(()),
-            Some("") => Err(Refused::from_invalid_flags("undefined auto-compaction-mode")),
+            Some("") => Err(ConfigError::from_invalid_flags("undefined auto-compaction-mode")),
             Some(mode) => {
                 let problem = format!("unknown auto-compaction-mode {mode:?}");
-                Err(Refused::from_invalid_flags(problem))
+                Err(ConfigError::from_invalid_flags(problem))
             }
         }
     }
 
-    fn reject_unmodelled_flags(&self) -> Result<(), Refused> {
+    fn reject_unmodelled_flags(&self) -> Result<(), ConfigError> {
         let is_on = |value: &String| !matches!(value.as_str(), "" | "false" | "off");
         match UNMODELLED_FLAGS.iter().find(|name| self.values.get(**name).is_some_and(is_on)) {
-            Some(name) => Err(Refused::from_invalid_flags(format!("not modelled: --{name}"))),
+            Some(name) => Err(ConfigError::from_invalid_flags(format!("not modelled: --{name}"))),
             None => Ok(()),
         }
     }
@@ -348,7 +348,7 @@ impl FlagValues {
         names.iter().fold(DEFAULT_CATCH_UP_ENTRIES, |default, name| self.get_number(name, default))
     }
 
-    fn get_urls(&self, name: &str, default: &str) -> Result<Vec<Url>, Refused> {
+    fn get_urls(&self, name: &str, default: &str) -> Result<Vec<Url>, ConfigError> {
         let text = self.get_string(name, default);
         if text.is_empty() {
             return Ok(Vec::new());
@@ -356,9 +356,9 @@ impl FlagValues {
         Url::parse_list(&text).map_err(|problem| {
             if self.from_file {
                 let words = vec![format!("unexpected error setting up {name}: {problem}")];
-                return Refused { code: 1, words };
+                return ConfigError { code: 1, words };
             }
-            Refused::usage_error(format!("invalid value {text:?} for flag -{name}: {problem}"))
+            ConfigError::usage_error(format!("invalid value {text:?} for flag -{name}: {problem}"))
         })
     }
 }
@@ -368,13 +368,13 @@ fn read_config_file(
     path: &str,
     files: &BTreeMap<String, Vec<u8>>,
     quirks: Quirks,
-) -> Result<BTreeMap<String, String>, Refused> {
+) -> Result<BTreeMap<String, String>, ConfigError> {
     let content = files.get(path).ok_or_else(|| {
-        Refused::from_invalid_flags(format!("open {path}: no such file or directory"))
+        ConfigError::from_invalid_flags(format!("open {path}: no such file or directory"))
     })?;
     let text = String::from_utf8_lossy(content);
     let parsed: BTreeMap<String, Value> = serde_saphyr::from_str(&text).map_err(|problem| {
-        Refused::from_invalid_flags(format!("error converting YAML to JSON: {problem}"))
+        ConfigError::from_invalid_flags(format!("error converting YAML to JSON: {problem}"))
     })?;
     let mut values = BTreeMap::new();
     for (name, value) in parsed {
@@ -405,7 +405,7 @@ fn is_string_only_option(name: &str) -> bool {
     name.ends_with("-urls") || matches!(name, "name" | "data-dir" | "initial-cluster")
 }
 
-fn wrong_type_error(name: &str, found: &Value) -> Refused {
+fn wrong_type_error(name: &str, found: &Value) -> ConfigError {
     let found = match found {
         Value::String(_) => "string",
         Value::Number(_) => "number",
@@ -413,7 +413,7 @@ fn wrong_type_error(name: &str, found: &Value) -> Refused {
         Value::Array(_) => "array",
         Value::Object(_) | Value::Null => "object",
     };
-    Refused::from_invalid_flags(format!(
+    ConfigError::from_invalid_flags(format!(
         "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {found} into Go \
          struct field configYAML.Config.{name}"
     ))

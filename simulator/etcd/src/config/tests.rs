@@ -5,12 +5,12 @@ use super::*;
 const V35: Version = Version::new(3, 5, 21);
 const V36: Version = Version::new(3, 6, 16);
 
-fn read(arguments: &str, version: Version) -> Result<Config, Refused> {
+fn read(arguments: &str, version: Version) -> Result<Config, ConfigError> {
     let argv: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
     Config::read(&argv, &BTreeMap::new(), &BTreeMap::new(), version)
 }
 
-fn read_yaml(yaml: &str, version: Version) -> Result<Config, Refused> {
+fn read_yaml(yaml: &str, version: Version) -> Result<Config, ConfigError> {
     let argv = ["etcd", "--config-file=/etc/etcd.yaml", "--name=ignored"].map(str::to_owned);
     let environment = BTreeMap::from([("ETCD_DATA_DIR".to_owned(), "/ignored".to_owned())]);
     let files = BTreeMap::from([("/etc/etcd.yaml".to_owned(), yaml.as_bytes().to_vec())]);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{FlagValues, Refused};
+use super::{FlagValues, ConfigError};
 
 /// The paths of the files for TLS between members.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ impl FlagValues {
 pub(super) fn tls_section_to_flags(
     port: &str,
     section: &Value,
-) -> Result<BTreeMap<String, String>, Refused> {
+) -> Result<BTreeMap<String, String>, ConfigError> {
     const MODELLED_TLS_OPTIONS: [&str; 6] = [
         "cert-file",
         "key-file",
@@ -72,7 +72,7 @@ pub(super) fn tls_section_to_flags(
     };
     if unknown.into_iter().any(|(_, value)| is_set(value)) {
         let problem = format!("not modelled: one of the options in {port}-transport-security");
-        return Err(Refused::from_invalid_flags(problem));
+        return Err(ConfigError::from_invalid_flags(problem));
     }
     let prefix = if port == "peer" { "peer-" } else { "" };
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);

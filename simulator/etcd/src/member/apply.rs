@@ -10,7 +10,7 @@ use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
-use super::{End, Member};
+use super::{MemberExitReason, Member};
 use crate::{
     command::{Command, ConfChangeContext, Op},
     membership::Change,
@@ -65,7 +65,7 @@ impl Member {
         // `mustDetectDowngrade` in etcd's `membership/cluster.go`.
         let left_behind = |it: &Version| *it > self.version.to_cluster_version();
         if let Some(determined) = self.cluster_version().filter(left_behind) {
-            self.stop(End::LeftBehind(determined));
+            self.stop(MemberExitReason::LeftBehind(determined));
         }
     }
 
@@ -96,7 +96,7 @@ impl Member {
         self.state.members.apply(change);
         self.effects.members_changed = true;
         if removes_self {
-            self.stop(End::Removed);
+            self.stop(MemberExitReason::Removed);
         } else {
             self.raft.apply_conf_change(raw);
         }

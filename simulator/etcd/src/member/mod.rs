@@ -22,7 +22,7 @@ use super::{
     command::{Command, Op},
     config::Config,
     consensus::{RaftNode, RaftOutput, RaftPanic, RaftTiming, splitmix64},
-    disk::{DataDir, Dir},
+    disk::{DataDir, DataDirHandle},
     failure::Failure,
     raft_log::index_and_term,
     state::{Applied, ReplicatedState},
@@ -35,7 +35,7 @@ use ticks::TickSchedule;
 pub(super) use apply::{decode_command, decode_membership_change, encode_membership_change};
 pub(super) use snapshots::{decode_snapshot, encode_snapshot};
 
-pub(super) type Answer<T> = oneshot::Receiver<Result<T, Failure>>;
+pub(super) type ResponseReceiver<T> = oneshot::Receiver<Result<T, Failure>>;
 type ResponseSender<T> = oneshot::Sender<Result<T, Failure>>;
 
 /// The state machine of one etcd member: Raft, the applied state and pending requests.
@@ -43,7 +43,7 @@ pub(super) struct Member {
     id: u64,
     version: Version,
     config: Config,
-    dir: Dir,
+    dir: DataDirHandle,
     raft: RaftNode,
     state: ReplicatedState,
     applied: u64,
@@ -98,13 +98,13 @@ pub(super) struct PendingSideEffects {
     /// Whether the server must raise a NOSPACE alarm: a write has reached this member's quota, and no alarm is active.
     pub(super) full: bool,
     /// The reason why the process must exit, if any.
-    pub(super) end: Option<End>,
+    pub(super) end: Option<MemberExitReason>,
     pub(super) lines: Vec<String>,
 }
 
 /// The reason why a running member exits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum MemberExitReason {
     Removed,
     /// The member's log lacks entries that it had acknowledged to the leader.
     LogLost {
@@ -116,14 +116,14 @@ pub(super) enum End {
     LeftBehind(Version),
 }
 
-pub(super) struct Beginning {
+pub(super) struct MemberStartInputs {
     pub(super) id: u64,
     pub(super) version: Version,
     pub(super) config: Config,
     pub(super) seed: u64,
     /// The Unix time in milliseconds, which keeps request IDs unique across restarts.
     pub(super) unix_millis: u64,
-    pub(super) dir: Dir,
+    pub(super) dir: DataDirHandle,
     pub(super) data: DataDir,
     /// Whether this process created the data directory.
     pub(super) is_first: bool,
@@ -132,8 +132,8 @@ pub(super) struct Beginning {
 
 impl Member {
     /// Starts a member. The caller must already have applied the log's committed entries to `inputs.state`.
-    pub(super) fn start(inputs: Beginning, now: Duration) -> Self {
-        let Beginning { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
+    pub(super) fn start(inputs: MemberStartInputs, now: Duration) -> Self {
+        let MemberStartInputs { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
             inputs;
         let (election, pre_vote) = (config.election_ticks(), config.pre_vote);
         let timing = RaftTiming { election, heartbeat: 1, pre_vote };
@@ -269,7 +269,7 @@ impl Member {
     }
 
     /// Proposes an internal command. Returns `None` if there is no leader or the member has stopped.
-    pub(super) fn propose(&mut self, op: Op) -> Option<Answer<Applied>> {
+    pub(super) fn propose(&mut self, op: Op) -> Option<ResponseReceiver<Applied>> {
         self.propose_for_caller(op, None)
     }
 
@@ -278,7 +278,7 @@ impl Member {
         &mut self,
         op: Op,
         caller: Option<AuthInfo>,
-    ) -> Option<Answer<Applied>> {
+    ) -> Option<ResponseReceiver<Applied>> {
         let request = self.take_request_id();
         let command = Command { request, op: Some(op), caller };
         if self.stopped || !self.raft.propose(command.encode_to_vec()) {
@@ -304,14 +304,14 @@ impl Member {
             return;
         }
         if let Err(RaftPanic::LogLost { commit, last }) = self.raft.step(message) {
-            self.stop(End::LogLost { commit, last });
+            self.stop(MemberExitReason::LogLost { commit, last });
             return;
         }
         self.advance(now);
     }
 
     /// Tells the member that the fsync which it requested through [`PendingSideEffects::sync`] has finished.
-    pub(super) fn synced(&mut self, now: Duration) {
+    pub(super) fn on_sync_finished(&mut self, now: Duration) {
         if self.stopped || !self.raft.is_syncing() {
             return;
         }
@@ -321,13 +321,13 @@ impl Member {
         self.advance(now);
     }
 
-    pub(super) fn link_up(&mut self, peer: u64, version: Version, now: Duration) {
+    pub(super) fn on_peer_connected(&mut self, peer: u64, version: Version, now: Duration) {
         self.ticks.restart_quiet_period(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
         self.links.insert(peer, PeerLink { since, version });
     }
 
-    pub(super) fn link_down(&mut self, peer: u64, now: Duration) {
+    pub(super) fn on_peer_disconnected(&mut self, peer: u64, now: Duration) {
         if self.links.remove(&peer).is_none() {
             return;
         }
@@ -352,7 +352,7 @@ impl Member {
 
     /// Stops the member after a peer reported that it was removed.
     pub(super) fn stop_as_removed(&mut self) {
-        self.stop(End::Removed);
+        self.stop(MemberExitReason::Removed);
     }
 
     /// Stops the member and fails all pending requests with [`Failure::Stopped`].
@@ -400,7 +400,7 @@ impl Member {
             }
         }
         if !output.committed.is_empty() && self.dir.is_full() {
-            return self.stop(End::DiskFull);
+            return self.stop(MemberExitReason::DiskFull);
         }
         self.raft.advance_applied_index(self.applied);
         self.reads.record_read_indexes(&output.reads, self.applied);
@@ -450,7 +450,7 @@ impl Member {
         if is_disconnected { Failure::TimedOutConnectionLost } else { Failure::TimedOut }
     }
 
-    fn stop(&mut self, end: End) {
+    fn stop(&mut self, end: MemberExitReason) {
         if !self.stopped {
             self.stopped = true;
             self.effects.end = Some(end);
@@ -468,7 +468,7 @@ impl Member {
         request
     }
 
-    fn register_response_waiter(&mut self, request: u64) -> Answer<Applied> {
+    fn register_response_waiter(&mut self, request: u64) -> ResponseReceiver<Applied> {
         let (sender, receiver) = oneshot::channel();
         self.waiting.insert(request, sender);
         receiver

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use raft::ReadState;
 use tokio::sync::oneshot;
 
-use super::{Answer, Member, ResponseSender};
+use super::{ResponseReceiver, Member, ResponseSender};
 use crate::failure::Failure;
 
 const READ_INDEX_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -63,7 +63,7 @@ impl PendingReads {
 impl Member {
     /// Starts a linearizable read. The result arrives once this member has applied all writes committed before the
     /// call.
-    pub(crate) fn read(&mut self, now: Duration) -> Answer<()> {
+    pub(crate) fn read(&mut self, now: Duration) -> ResponseReceiver<()> {
         let (sender, receiver) = oneshot::channel();
         if self.stopped {
             // The receiver sees a closed channel, which means the same as a stopped server.

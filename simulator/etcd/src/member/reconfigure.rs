@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Answer, Member, apply::encode_membership_change};
+use super::{ResponseReceiver, Member, apply::encode_membership_change};
 use crate::{
     failure::Failure,
     membership::{Change, quorum},
@@ -18,7 +18,7 @@ const MIN_HEALTHY_CONNECTION_AGE: Duration = Duration::from_secs(5);
 const LEARNER_READY_PERCENT: u64 = 90;
 
 impl Member {
-    pub(crate) fn may_add(&self, learner: bool, now: Duration) -> Result<(), Failure> {
+    pub(crate) fn check_can_add(&self, learner: bool, now: Duration) -> Result<(), Failure> {
         if !self.config.strict_reconfig {
             return Ok(());
         }
@@ -35,7 +35,7 @@ impl Member {
         if enough { Ok(()) } else { Err(Failure::Unhealthy) }
     }
 
-    pub(crate) fn may_remove(&self, id: u64, now: Duration) -> Result<(), Failure> {
+    pub(crate) fn check_can_remove(&self, id: u64, now: Duration) -> Result<(), Failure> {
         if !self.config.strict_reconfig || self.state.members.is_learner(id) {
             return Ok(());
         }
@@ -54,7 +54,7 @@ impl Member {
     }
 
     /// Checks that learner `id` can be promoted now. Fails unless this member is the leader.
-    pub(crate) fn may_promote(&self, id: u64) -> Result<(), Failure> {
+    pub(crate) fn check_can_promote(&self, id: u64) -> Result<(), Failure> {
         let own = self.raft.match_index(self.id).ok_or(Failure::NotLeader)?;
         let matched = self.raft.match_index(id).ok_or(Failure::MemberNotFound)?;
         if matched * 100 < own * LEARNER_READY_PERCENT {
@@ -67,7 +67,7 @@ impl Member {
     }
 
     /// Proposes a membership change. Returns `None` if there is no leader or this member has stopped.
-    pub(crate) fn propose_change(&mut self, change: &Change) -> Option<Answer<Applied>> {
+    pub(crate) fn propose_change(&mut self, change: &Change) -> Option<ResponseReceiver<Applied>> {
         let request = self.take_request_id();
         if self.stopped || !self.raft.propose_change(encode_membership_change(change, request)) {
             return None;
@@ -76,7 +76,7 @@ impl Member {
     }
 
     /// Returns the voter to transfer leadership to: the one that has been connected longest.
-    pub(crate) fn transferee(&self) -> Option<u64> {
+    pub(crate) fn leader_transfer_target(&self) -> Option<u64> {
         let voters = self.state.members.voters().filter(|voter| voter.id != self.id);
         let linked = voters.filter_map(|voter| Some((self.links.get(&voter.id)?.since, voter.id)));
         linked.min().map(|(_, id)| id)

@@ -58,7 +58,7 @@ impl Member {
         self.effects.revised = true;
         self.effects.lines.push(format!("installed a snapshot at index {index}"));
         if self.state.members.is_removed(self.id) {
-            self.stop(super::End::Removed);
+            self.stop(super::MemberExitReason::Removed);
         }
     }
 }

@@ -6,7 +6,7 @@ use etcd_client::proto::{PbMember, PbPutRequest};
 
 use super::*;
 use crate::{
-    bootstrap::{found, initial_members, join, replay},
+    bootstrap::{bootstrap_data_dir, initial_members, joining_member_data_dir, replay},
     disk::Disk,
     identity::member_id,
     membership::Change,
@@ -32,7 +32,7 @@ struct World {
     queue: BTreeMap<(Duration, u64), Event>,
     members: BTreeMap<u64, Member>,
     disks: BTreeMap<u64, Disk>,
-    ended: BTreeMap<u64, End>,
+    ended: BTreeMap<u64, MemberExitReason>,
     down: BTreeSet<u64>,
 }
 
@@ -57,14 +57,14 @@ impl World {
         let cluster = parse_initial_cluster(&names.join(",")).expect("valid names");
         let members = initial_members(&cluster, "token");
         for member in &members {
-            world.boot(member.id, found(member.id, &members));
+            world.boot(member.id, bootstrap_data_dir(member.id, &members));
         }
         world
     }
 
     fn boot(&mut self, id: u64, fresh: DataDir) {
         let disk = self.disks.entry(id).or_default().clone();
-        let dir = Dir::locate(&BTreeMap::from([("/data".to_owned(), disk)]), "/data");
+        let dir = DataDirHandle::locate(&BTreeMap::from([("/data".to_owned(), disk)]), "/data");
         if dir.read().identity.is_none() {
             dir.create(fresh);
         }
@@ -73,7 +73,7 @@ impl World {
             .expect("valid arguments");
         let data = dir.read();
         let state = replay(&data, self.version.quirks(), config.max_learners);
-        let beginning = Beginning {
+        let beginning = MemberStartInputs {
             id,
             version: self.version,
             config,
@@ -96,7 +96,7 @@ impl World {
     fn link(&mut self, of: u64, to: u64) {
         let (now, version) = (self.now, self.version);
         if let Some(member) = self.members.get_mut(&of).filter(|_| of != to) {
-            member.link_up(to, version, now);
+            member.on_peer_connected(to, version, now);
         }
     }
 
@@ -104,7 +104,7 @@ impl World {
         self.members.remove(&id);
         self.down.insert(id);
         let now = self.now;
-        self.members.values_mut().for_each(|member| member.link_down(id, now));
+        self.members.values_mut().for_each(|member| member.on_peer_disconnected(id, now));
     }
 
     fn restart(&mut self, id: u64) {
@@ -132,10 +132,10 @@ impl World {
             let Some(member) = self.members.get_mut(&id) else {
                 continue;
             };
-            member.pass_time(when);
+            member.run_due_ticks(when);
             match event {
                 Event::Tick(_) => {}
-                Event::Synced(_) => member.synced(when),
+                Event::Synced(_) => member.on_sync_finished(when),
                 Event::Deliver(message) => member.step(message, when),
             }
             self.settle(id);
@@ -159,7 +159,7 @@ impl World {
         if let Some(end) = effects.end {
             self.ended.insert(id, end);
         }
-        if let Some(wake) = self.members.get_mut(&id).map(Member::next_wake) {
+        if let Some(wake) = self.members.get_mut(&id).map(Member::plan_next_wakeup) {
             let ticks = |event: &Event| matches!(event, Event::Tick(other) if *other == id);
             self.queue.retain(|_, event| !ticks(event));
             self.at(wake.max(now), Event::Tick(id));
@@ -203,7 +203,7 @@ impl World {
         self.wait(answer)
     }
 
-    fn wait<T>(&mut self, mut answer: Answer<T>) -> Option<Result<T, Failure>> {
+    fn wait<T>(&mut self, mut answer: ResponseReceiver<T>) -> Option<Result<T, Failure>> {
         for _ in 0..2000 {
             if let Ok(answer) = answer.try_recv() {
                 return Some(answer);
@@ -221,7 +221,7 @@ impl World {
         let member = PbMember { id, peer_ur_ls, is_learner: true, ..PbMember::default() };
         let answer = self.change(through, &Change::Add(member));
         let cluster = self.members[&through].state().cluster;
-        self.boot(id, join(id, cluster, &[]));
+        self.boot(id, joining_member_data_dir(id, cluster, &[]));
         (id, answer)
     }
 
@@ -302,11 +302,11 @@ fn a_learner_catches_up_and_is_promoted_by_the_leader_only() {
     let leader = world.elected();
     let (learner, added) = world.add_learner(leader);
     assert!(added.expect("answered").is_ok());
-    assert_eq!(world.members[&leader].may_promote(learner), Err(Failure::LearnerNotReady));
+    assert_eq!(world.members[&leader].check_can_promote(learner), Err(Failure::LearnerNotReady));
     world.run(300 * MS);
     assert!(world.members[&learner].is_learner());
-    assert_eq!(world.members[&learner].may_promote(learner), Err(Failure::NotLeader));
-    assert_eq!(world.members[&leader].may_promote(learner), Ok(()));
+    assert_eq!(world.members[&learner].check_can_promote(learner), Err(Failure::NotLeader));
+    assert_eq!(world.members[&leader].check_can_promote(learner), Ok(()));
     assert!(world.change(leader, &Change::Promote(learner)).expect("answered").is_ok());
     world.run(300 * MS);
     assert!(!world.members[&learner].is_learner());
@@ -350,7 +350,7 @@ fn a_removed_member_ends_and_the_rest_goes_on() {
     let victim = world.follower();
     assert!(world.change(leader, &Change::Remove(victim)).expect("answered").is_ok());
     world.run(300 * MS);
-    assert_eq!(world.ended.get(&victim), Some(&End::Removed));
+    assert_eq!(world.ended.get(&victim), Some(&MemberExitReason::Removed));
     world.members.remove(&victim);
     assert!(world.put(leader, "k").expect("answered").is_ok());
 }
@@ -363,8 +363,8 @@ fn a_member_that_has_ended_waits_for_nothing_in_the_past() {
     let member = world.members.get_mut(&id).expect("it is up");
     member.fail_requests();
     let later = world.now + Duration::from_secs(60);
-    member.pass_time(later);
-    assert!(member.next_wake() > later);
+    member.run_due_ticks(later);
+    assert!(member.plan_next_wakeup() > later);
 }
 
 #[test]
@@ -375,7 +375,7 @@ fn a_leader_that_removes_itself_ends_and_another_takes_over() {
     let answer = world.with_member(leader, |member, _| member.propose_change(&removal));
     let mut answer = answer.expect("a leader takes it");
     world.run(50 * MS);
-    assert_eq!(world.ended.get(&leader), Some(&End::Removed));
+    assert_eq!(world.ended.get(&leader), Some(&MemberExitReason::Removed));
     world.with_member(leader, |member, _| member.fail_requests());
     // It answers or it ends first: chance decides.
     let answer = answer.try_recv().expect("told something");
@@ -393,10 +393,10 @@ fn a_follower_that_lost_its_log_panics_as_etcd_does() {
     world.crash(victim);
     world.disks.remove(&victim);
     let cluster = world.members.values().next().expect("members").state().cluster;
-    world.boot(victim, join(victim, cluster, &[]));
+    world.boot(victim, joining_member_data_dir(victim, cluster, &[]));
     world.run(Duration::from_secs(1));
     assert!(
-        matches!(world.ended.get(&victim), Some(End::LogLost { last: 0, .. })),
+        matches!(world.ended.get(&victim), Some(MemberExitReason::LogLost { last: 0, .. })),
         "{:?}",
         world.ended
     );
@@ -407,13 +407,13 @@ fn adding_waits_until_every_voter_was_connected_for_five_seconds_before_the_rule
     for (version, needs_all) in [(V35, true), (V36, false)] {
         let mut world = World::new(3, version);
         let leader = world.elected();
-        let may_add = |world: &World| world.members[&leader].may_add(true, world.now);
-        assert_eq!(may_add(&world), Err(Failure::Unhealthy));
+        let check_can_add = |world: &World| world.members[&leader].check_can_add(true, world.now);
+        assert_eq!(check_can_add(&world), Err(Failure::Unhealthy));
         world.run(Duration::from_secs(5));
-        assert_eq!(may_add(&world), Ok(()));
+        assert_eq!(check_can_add(&world), Ok(()));
         let follower = world.follower();
         world.crash(follower);
-        assert_eq!(may_add(&world), Err(Failure::Unhealthy), "2 of 3 is no quorum of 4");
+        assert_eq!(check_can_add(&world), Err(Failure::Unhealthy), "2 of 3 is no quorum of 4");
         world.restart(follower);
         world.run(Duration::from_secs(1));
         // Of five voters, four are enough for a sixth once the rule is relaxed.
@@ -423,7 +423,7 @@ fn adding_waits_until_every_voter_was_connected_for_five_seconds_before_the_rule
         let follower = five.follower();
         let leader = five.leader().expect("elected");
         five.crash(follower);
-        assert_eq!(five.members[&leader].may_add(true, five.now).is_err(), needs_all);
+        assert_eq!(five.members[&leader].check_can_add(true, five.now).is_err(), needs_all);
     }
 }
 
@@ -435,16 +435,16 @@ fn a_dead_member_may_be_removed_and_a_healthy_one_not_while_another_is_down() {
     let dead = world.follower();
     world.crash(dead);
     let alive = world.follower();
-    let may_remove = |id| world.members[&leader].may_remove(id, world.now);
-    assert_eq!(may_remove(dead), Ok(()));
-    assert_eq!(may_remove(alive), Err(Failure::Unhealthy));
+    let check_can_remove = |id| world.members[&leader].check_can_remove(id, world.now);
+    assert_eq!(check_can_remove(dead), Ok(()));
+    assert_eq!(check_can_remove(alive), Err(Failure::Unhealthy));
 }
 
 #[test]
 fn leadership_can_be_handed_over_and_the_longest_connected_voter_is_chosen() {
     let mut world = World::new(3, V35);
     let leader = world.elected();
-    let to = world.members[&leader].transferee().expect("connected voters");
+    let to = world.members[&leader].leader_transfer_target().expect("connected voters");
     world.with_member(leader, |member, now| member.transfer_leadership(to, now));
     world.run(50 * MS);
     assert_eq!(world.leader(), Some(to));
@@ -470,7 +470,7 @@ fn a_member_ends_when_the_cluster_goes_on_to_a_later_minor_release() {
     world.run(Duration::from_secs(1));
     let ended = world.ended.values().collect::<Vec<_>>();
     assert!(
-        ended.len() == 3 && ended.iter().all(|it| matches!(it, End::LeftBehind(_))),
+        ended.len() == 3 && ended.iter().all(|it| matches!(it, MemberExitReason::LeftBehind(_))),
         "{ended:?}"
     );
 }

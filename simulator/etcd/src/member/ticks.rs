@@ -97,7 +97,7 @@ impl TickSchedule {
 }
 
 impl Member {
-    pub(crate) fn pass_time(&mut self, now: Duration) {
+    pub(crate) fn run_due_ticks(&mut self, now: Duration) {
         if self.stopped {
             // No ticks are due, but the driver computes the next wake-up from the last tick.
             self.ticks.last = now;
@@ -131,8 +131,8 @@ impl Member {
         self.ticks.is_idle && is_connected()
     }
 
-    /// Plans the next wake-up and returns its time. The `Server` must call [`Self::pass_time`] no later than that.
-    pub(crate) fn next_wake(&mut self) -> Duration {
+    /// Plans the next wake-up and returns its time. The `Server` must call [`Self::run_due_ticks`] no later than that.
+    pub(crate) fn plan_next_wakeup(&mut self) -> Duration {
         let ticks = self.ticks_until_next_event();
         self.ticks.planned = ticks;
         self.ticks.last + self.ticks.heartbeat * u32::try_from(ticks).unwrap_or(u32::MAX)

@@ -60,7 +60,7 @@ pub(super) async fn maintain_stream(
                 Some(url) => run_stream_once(&server, peer, url, &dial_in).await,
                 None => StreamEnd::Rejected,
             };
-            server.with_member_mut(|member, now| member.link_down(peer, now));
+            server.with_member_mut(|member, now| member.on_peer_disconnected(peer, now));
             server.peers().set_connected(peer, false);
             log_stream_end(server.process(), peer, &ended, &mut last_logged);
             if ended == StreamEnd::Removed {
@@ -147,7 +147,7 @@ async fn receive_messages(
     dial_in: &Notify,
 ) -> io::ErrorKind {
     let version = reply.version.parse().unwrap_or(Version::new(0, 0, 0));
-    server.with_member_mut(|member, now| member.link_up(peer, version, now));
+    server.with_member_mut(|member, now| member.on_peer_connected(peer, version, now));
     server.peers().set_connected(peer, true);
     server.process().trace(format_args!("connected to peer {peer:x}"));
     let mut stream = BufReader::new(stream);

@@ -33,7 +33,7 @@ impl PbClusterService for GrpcApi {
         let id = member_id(&peer_ur_ls, "", Some(self.server.process().unix_seconds()));
         let is_learner = request.is_learner;
         let member = PbMember { id, peer_ur_ls, is_learner, ..PbMember::default() };
-        let checked = self.server.with_member_mut(|server, now| server.may_add(is_learner, now));
+        let checked = self.server.with_member_mut(|server, now| server.check_can_add(is_learner, now));
         self.trace_rejected_member_change("add", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Add(member.clone())).await?)?;
@@ -47,7 +47,7 @@ impl PbClusterService for GrpcApi {
     ) -> RpcResult<PbMemberRemoveResponse> {
         self.require_root(&self.begin_call("MemberRemove", &request)?)?;
         let id = request.into_inner().id;
-        let checked = self.server.with_member_mut(|member, now| member.may_remove(id, now));
+        let checked = self.server.with_member_mut(|member, now| member.check_can_remove(id, now));
         self.trace_rejected_member_change("remove", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Remove(id)).await?)?;

@@ -16,7 +16,7 @@ use tokio::{
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, requires_leader};
-use crate::{failure::Failure, member::Member, server::Server, store::Span};
+use crate::{failure::Failure, member::Member, server::Server, store::KeyRange};
 
 const RESPONSE_QUEUE_CAPACITY: usize = 64;
 const FILTER_NO_PUT: i32 = 0;
@@ -67,7 +67,7 @@ struct WatchSession {
 }
 
 struct Watcher {
-    span: Span,
+    span: KeyRange,
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
@@ -113,7 +113,7 @@ impl WatchSession {
                 if let Err(failure) = self.check_watch_permission(&create.key, &create.range_end) {
                     return self.reject_watch_request(format_watch_cancel_reason(&failure)).await;
                 }
-                let span = Span::new(&create.key, &create.range_end);
+                let span = KeyRange::new(&create.key, &create.range_end);
                 if let Some(reason) =
                     self.invalid_watch_reason(create.watch_id, &span, create.start_revision)
                 {
@@ -153,7 +153,7 @@ impl WatchSession {
     }
 
     /// Returns etcd's cancel reason if a watch create request is invalid.
-    fn invalid_watch_reason(&self, id: i64, span: &Span, from: i64) -> Option<String> {
+    fn invalid_watch_reason(&self, id: i64, span: &KeyRange, from: i64) -> Option<String> {
         if id != 0 && self.watchers.contains_key(&id) {
             return Some("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
         }

@@ -26,7 +26,7 @@ use tokio::{
 use super::{
     command::Op,
     crash::EtcdPanic,
-    member::{End, Member, PendingSideEffects},
+    member::{MemberExitReason, Member, PendingSideEffects},
     peers::{self, Peers},
     process::{LogLevel, Process},
     state::ALARM_NO_SPACE,
@@ -127,10 +127,10 @@ impl Server {
         let (result, effects, wake) = {
             let mut member = self.member.lock();
             member.set_fault_free_period(self.process.is_network_fault_free(), now);
-            member.pass_time(now);
+            member.run_due_ticks(now);
             let result = act(&mut member, now);
             member.advance(now);
-            (result, member.take_effects(), member.next_wake())
+            (result, member.take_effects(), member.plan_next_wakeup())
         };
         self.set_timer(wake, effects.sync.map(|time| now + time));
         self.perform_effects(effects);
@@ -202,7 +202,7 @@ impl Server {
                 continue;
             }
             if self.take_completed_disk_sync(now) {
-                self.with_member_mut(Member::synced);
+                self.with_member_mut(Member::on_sync_finished);
             } else {
                 self.with_member_mut(|_, _| ());
             }
@@ -243,9 +243,9 @@ impl Server {
         }
     }
 
-    fn handle_member_termination(self: &Arc<Self>, end: End) {
+    fn handle_member_termination(self: &Arc<Self>, end: MemberExitReason) {
         match end {
-            End::Removed => {
+            MemberExitReason::Removed => {
                 let error = "the member has been permanently removed from the cluster";
                 self.process.log(LogLevel::Warn, "server error", &[("error", error)]);
                 let advice = "data-dir used by this member must be removed";
@@ -262,15 +262,15 @@ impl Server {
                 }
                 self.drain_and_exit(0);
             }
-            End::LogLost { commit, last } => {
+            MemberExitReason::LogLost { commit, last } => {
                 let version = self.with_member(Member::version);
                 self.process.crash(&EtcdPanic::LogLost { commit, last }, version);
             }
-            End::LeftBehind(determined) => {
+            MemberExitReason::LeftBehind(determined) => {
                 let version = self.with_member(Member::version);
                 self.process.exit_with_downgrade_error(version, determined);
             }
-            End::DiskFull => {
+            MemberExitReason::DiskFull => {
                 let data_dir = self.with_member(|member| member.config().data_dir.clone());
                 let error = format!("write {data_dir}/member/snap/db: no space left on device");
                 self.process.trace(&error);
@@ -302,7 +302,7 @@ impl Server {
         process.log(LogLevel::Info, "received signal; shutting down", &[("signal", "terminated")]);
         self.draining.send_replace(true);
         let to =
-            self.with_member(|member| if member.is_leader() { member.transferee() } else { None });
+            self.with_member(|member| if member.is_leader() { member.leader_transfer_target() } else { None });
         match to {
             Some(to) => {
                 let limit = self.with_member(|member| member.config().request_timeout());

@@ -12,7 +12,7 @@ use crate::{
     auth::AuthInfo,
     command::Op,
     failure::Failure,
-    member::{Answer, Member},
+    member::{ResponseReceiver, Member},
     membership::Change,
     peers::protocol::{PeerOperation, PeerResponse},
     state::Applied,
@@ -72,8 +72,8 @@ impl Server {
 
     async fn await_leader_and_propose(
         self: &Arc<Self>,
-        propose: impl Fn(&mut Member) -> Option<Answer<Applied>>,
-    ) -> Result<Answer<Applied>, Failure> {
+        propose: impl Fn(&mut Member) -> Option<ResponseReceiver<Applied>>,
+    ) -> Result<ResponseReceiver<Applied>, Failure> {
         let mut leader = self.leader.subscribe();
         loop {
             leader.mark_unchanged();
@@ -126,7 +126,7 @@ impl Server {
 
     /// Promotes a learner. Fails unless this member is the leader.
     pub(crate) async fn promote_as_leader(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
-        self.with_member(|member| member.may_promote(id))?;
+        self.with_member(|member| member.check_can_promote(id))?;
         self.change_membership(Change::Promote(id)).await
     }
 

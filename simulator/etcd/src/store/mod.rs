@@ -15,7 +15,7 @@ use etcd_client::proto::{
 
 use super::failure::Failure;
 
-pub(super) use range::{Span, check_range};
+pub(super) use range::{KeyRange, check_range};
 pub(super) use rows::decode_row;
 pub(super) use txn::{check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes};
 
@@ -148,7 +148,7 @@ impl Store {
     pub(super) fn events_since(
         &self,
         revision: i64,
-        span: &Span,
+        span: &KeyRange,
         with_previous: bool,
     ) -> Vec<PbEvent> {
         let since = self.versions.range(HistoryPosition { revision, position: 0 }..);
@@ -257,7 +257,7 @@ impl WriteTxn<'_> {
     }
 
     pub(super) fn delete(&mut self, request: &PbDeleteRequest) -> PbDeleteResponse {
-        let span = Span::new(&request.key, &request.range_end);
+        let span = KeyRange::new(&request.key, &request.range_end);
         let deleted_kvs: Vec<PbKeyValue> =
             self.store.select_range(&span, self.now.revision).into_iter().cloned().collect();
         for old in &deleted_kvs {

@@ -10,12 +10,12 @@ use super::{Failure, Store, WriteTxn};
 
 /// A key range, as given by a request's `key` and `range_end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Span {
+pub(crate) struct KeyRange {
     from: Vec<u8>,
     to: Bound<Vec<u8>>,
 }
 
-impl Span {
+impl KeyRange {
     pub(crate) fn new(key: &[u8], range_end: &[u8]) -> Self {
         let to = match range_end {
             [] => Bound::Included(key.to_vec()),
@@ -67,7 +67,7 @@ impl Store {
             return Err(Failure::Compacted);
         }
         let revision = if request.revision > 0 { request.revision } else { now };
-        let span = Span::new(&request.key, &request.range_end);
+        let span = KeyRange::new(&request.key, &request.range_end);
         let selected = self.select_range(&span, revision);
         let mut response = PbRangeResponse {
             count: i64::try_from(selected.len()).unwrap_or(i64::MAX),
@@ -91,7 +91,7 @@ impl Store {
     }
 
     /// Returns the live keys in a range at `revision`, in key order.
-    pub(super) fn select_range(&self, span: &Span, revision: i64) -> Vec<&PbKeyValue> {
+    pub(super) fn select_range(&self, span: &KeyRange, revision: i64) -> Vec<&PbKeyValue> {
         if span.is_empty() {
             return Vec::new();
         }

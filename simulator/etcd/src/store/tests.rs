@@ -103,7 +103,7 @@ fn events_come_in_order_with_the_value_before() {
     put(&mut store, "other", "1");
     put(&mut store, "k", "2");
     delete(&mut store, "k");
-    let events = store.events_since(3, &Span::new(b"k", b""), true);
+    let events = store.events_since(3, &KeyRange::new(b"k", b""), true);
     let kinds: Vec<i32> = events.iter().map(|event| event.r#type).collect();
     assert_eq!(kinds, [0, 1]);
     let before = events[0].prev_kv.as_ref().expect("a value before");

@@ -10,7 +10,7 @@ use etcd_client::proto::{
     PbTxnResponse,
 };
 
-use super::{Failure, Span, Store, WriteTxn, range};
+use super::{Failure, KeyRange, Store, WriteTxn, range};
 
 /// Validates a transaction as etcd does before reading any data.
 pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
@@ -46,7 +46,7 @@ fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failur
 #[derive(Default)]
 struct BranchWrites {
     puts: Vec<Vec<u8>>,
-    deletes: Vec<Span>,
+    deletes: Vec<KeyRange>,
 }
 
 impl BranchWrites {
@@ -67,7 +67,7 @@ fn check_branch_key_conflicts(branch: &[PbTxnRequestOp]) -> Result<BranchWrites,
     let mut writes = BranchWrites::default();
     for op in branch {
         if let Some(Op::RequestDeleteRange(delete)) = &op.request {
-            writes.deletes.push(Span::new(&delete.key, &delete.range_end));
+            writes.deletes.push(KeyRange::new(&delete.key, &delete.range_end));
         }
     }
     for op in branch {
@@ -226,7 +226,7 @@ impl WriteTxn<'_> {
     }
 
     fn evaluate_compare(&self, compare: &PbCompare) -> bool {
-        let span = Span::new(&compare.key, &compare.range_end);
+        let span = KeyRange::new(&compare.key, &compare.range_end);
         let found = self.store.select_range(&span, self.now.revision);
         if found.is_empty() {
             // A missing key has version, revisions and lease 0, and fails every value comparison.

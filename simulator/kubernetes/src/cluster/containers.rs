@@ -131,11 +131,11 @@ impl IdleRuntime {
     fn end_container(&mut self, container: ContainerId, code: i32) {
         if self.running.remove(&container).is_some() {
             let at = self.clock.now();
-            self.report(RuntimeEvent::Exited { container, code, out_of_memory: false, at });
+            self.queue_event(RuntimeEvent::Exited { container, code, out_of_memory: false, at });
         }
     }
 
-    fn report(&mut self, event: RuntimeEvent) {
+    fn queue_event(&mut self, event: RuntimeEvent) {
         self.events.push(event);
         self.wake.notify_one();
     }
@@ -193,7 +193,7 @@ impl ContainerRuntime for IdleRuntime {
             Some(Behavior::Healthy | Behavior::PullError) => Ok(200),
             Some(Behavior::Hang | Behavior::Exit(_)) | None => Err("connection refused".to_owned()),
         };
-        self.report(RuntimeEvent::Probed { container, token, result });
+        self.queue_event(RuntimeEvent::Probed { container, token, result });
     }
 
     fn observe(&mut self) -> Vec<RuntimeEvent> {

@@ -154,7 +154,7 @@ enum Effect {
 }
 
 #[derive(Debug)]
-struct Rule {
+struct FaultRule {
     requests: Requests,
     effect: Effect,
     skipped: usize,
@@ -162,7 +162,7 @@ struct Rule {
     is_healed: bool,
 }
 
-impl Rule {
+impl FaultRule {
     fn applies_to(&self, call: &ApiRequest) -> bool {
         !self.is_healed && self.fired < self.requests.times && self.requests.matches(call)
     }
@@ -170,14 +170,14 @@ impl Rule {
 
 /// All faults injected into a cluster, oldest first. Open watches are notified when a fault is added or healed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FaultTable(watch::Sender<Vec<Rule>>);
+pub(super) struct FaultTable(watch::Sender<Vec<FaultRule>>);
 
 impl FaultTable {
     fn add(&self, requests: Requests, effect: Effect) -> Fault {
         let mut index = 0;
         self.0.send_modify(|rules| {
             index = rules.len();
-            rules.push(Rule { requests, effect, skipped: 0, fired: 0, is_healed: false });
+            rules.push(FaultRule { requests, effect, skipped: 0, fired: 0, is_healed: false });
         });
         Fault { table: self.clone(), index }
     }

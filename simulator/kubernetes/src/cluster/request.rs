@@ -95,7 +95,7 @@ pub(super) fn has_flag(request: &Request, name: &str) -> bool {
 }
 
 /// Formats requests as indented lines.
-pub(super) fn list_requests(requests: &[impl fmt::Display]) -> String {
+pub(super) fn format_request_list(requests: &[impl fmt::Display]) -> String {
     requests.iter().map(|request| format!("\n  {request}")).collect()
 }
 

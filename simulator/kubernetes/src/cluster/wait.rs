@@ -6,7 +6,7 @@ use kube::Api;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::timeout;
 
-use super::{Cluster, ClusterError, request::list_requests};
+use super::{Cluster, ClusterError, request::format_request_list};
 
 /// How often a wait rechecks its condition if no object changes, in case the condition depends on external state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -76,7 +76,7 @@ impl Cluster {
         let mut details = state.to_owned();
         let denied = self.denied_requests();
         if !denied.is_empty() {
-            details += &format!("denied by RBAC:{}\n", list_requests(&denied));
+            details += &format!("denied by RBAC:{}\n", format_request_list(&denied));
         }
         details += "last actions in the cluster:";
         for line in self.server.trace.lines_since(0) {

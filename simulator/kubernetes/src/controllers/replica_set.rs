@@ -13,7 +13,7 @@ use super::{
     pods,
     queue::{Controller, Requeue},
     selector::matches_all,
-    workload::{self, count_matching, integer},
+    workload::{self, count_matching, integer_at},
 };
 use crate::api::{
     ApiError, ApiServer, ObjectChange,
@@ -35,7 +35,7 @@ impl Controller for ReplicaSetController {
         if change.is_for_resource(&REPLICA_SETS) {
             vec![ObjectKey::from_object(&change.object)]
         } else if change.is_for_resource(&PODS) {
-            workload::interested_owners(change, api, &REPLICA_SETS)
+            workload::owners_to_reconcile(change, api, &REPLICA_SETS)
         } else {
             Vec::new()
         }
@@ -49,7 +49,7 @@ impl Controller for ReplicaSetController {
         active.retain(|pod| workload::is_active(pod));
         let active = workload::claim_dependents(cluster, &set, &PODS, active, |_| {})?;
         let count = count_matching(&active, |_| true);
-        let missing = integer(&set, "/spec/replicas") - count;
+        let missing = integer_at(&set, "/spec/replicas") - count;
         let (outcome, reason) = match missing {
             _ if set.is_terminating() => (Ok(()), ""),
             1.. => {
@@ -65,7 +65,7 @@ impl Controller for ReplicaSetController {
             cluster.update_status(&REPLICA_SETS, updated)?;
         }
         outcome?;
-        let min_ready = integer(&set, "/spec/minReadySeconds");
+        let min_ready = integer_at(&set, "/spec/minReadySeconds");
         let times = active.iter().filter_map(|pod| pods::available_at(pod, min_ready));
         let next_available = times.filter(|at| min_ready > 0 && *at > now).min();
         Ok(next_available.map_or(Requeue::No, Requeue::At))
@@ -113,7 +113,7 @@ fn with_status(
     now: Timestamp,
 ) -> Value {
     let labels = &set["spec"]["template"]["metadata"]["labels"];
-    let min_ready = integer(set, "/spec/minReadySeconds");
+    let min_ready = integer_at(set, "/spec/minReadySeconds");
     let labelled = count_matching(active, |pod| matches_all(labels, &pod["metadata"]["labels"]));
     let counts = [
         ("observedGeneration", set.generation()),

@@ -17,7 +17,7 @@ use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 const MAX_ACTIVE_PODS: i64 = 256;
 
 /// Returns the workloads to reconcile after a change: the changed object's controller, or those that could adopt it.
-pub(super) fn interested_owners(
+pub(super) fn owners_to_reconcile(
     change: &ObjectChange,
     api: &ApiServer,
     owners: &Resource,
@@ -151,14 +151,14 @@ pub(super) fn sort_for_deletion<K: Ord>(list: &mut [Arc<Value>], preference: imp
         let phase = ["Unknown", "Running"].iter().position(|it| *it == pods::phase(pod));
         let progress = (pods::node_name(pod).is_some(), phase, pods::is_ready(pod));
         let statuses = pod.items("/status/containerStatuses").iter();
-        let restarts = statuses.map(|status| integer(status, "/restartCount")).max();
+        let restarts = statuses.map(|status| integer_at(status, "/restartCount")).max();
         let recency = Reverse((pods::available_at(pod, 0), restarts, pod.created_at()));
         (progress, preference(pod), recency)
     });
 }
 
 /// Returns the integer at a JSON pointer, or 0 if it is absent.
-pub(super) fn integer(object: &Value, pointer: &str) -> i64 {
+pub(super) fn integer_at(object: &Value, pointer: &str) -> i64 {
     object.pointer(pointer).and_then(Value::as_i64).unwrap_or(0)
 }
 

@@ -11,7 +11,7 @@ use crate::runtime::ContainerRuntime;
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
 /// The volume sources that are mounted as an empty directory.
-const EMPTY_SOURCES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
+const EMPTY_VOLUME_SOURCES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
 /// Returns the pod as the kubelet runs it, simplified if `runtime` runs no programs. The stored pod is unchanged.
 pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) -> Arc<Value> {
@@ -20,16 +20,16 @@ pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) ->
     }
     let mut pod = (**pod).clone();
     pod["spec"]["hostNetwork"] = false.into();
-    for container in spec_list(&mut pod, "initContainers") {
+    for container in spec_items_mut(&mut pod, "initContainers") {
         // A native sidecar runs as an ordinary init container, which has no probes.
         container["restartPolicy"] = Value::Null;
         for kind in PROBE_KINDS {
             container[kind.spec_field()] = Value::Null;
         }
     }
-    spec_list(&mut pod, "containers").for_each(simplify_probes_and_hooks);
-    for volume in spec_list(&mut pod, "volumes") {
-        if EMPTY_SOURCES.iter().any(|source| volume[source].is_object()) {
+    spec_items_mut(&mut pod, "containers").for_each(simplify_probes_and_hooks);
+    for volume in spec_items_mut(&mut pod, "volumes") {
+        if EMPTY_VOLUME_SOURCES.iter().any(|source| volume[source].is_object()) {
             // Unlike an `emptyDir`, a projected volume supports `subPath`.
             *volume = json!({"name": volume["name"], "projected": {}});
         }
@@ -37,7 +37,7 @@ pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) ->
     Arc::new(pod)
 }
 
-fn spec_list<'a>(pod: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+fn spec_items_mut<'a>(pod: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     pod["spec"].get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
 }
 

@@ -51,7 +51,7 @@ impl RequestAttributes {
         };
         let segment = |index: usize| rest.get(index).copied().unwrap_or_default();
         let verb = resource_verb(method, !segment(1).is_empty(), query);
-        let name = if matches!(verb, "list" | "watch") { selected_name(query) } else { segment(1) };
+        let name = if matches!(verb, "list" | "watch") { name_in_field_selector(query) } else { segment(1) };
         Self::Resource(ResourceAttributes {
             verb: verb.to_owned(),
             group: group.to_owned(),
@@ -129,7 +129,7 @@ fn resource_verb(method: &Method, is_named: bool, query: &Query) -> &'static str
 }
 
 /// Returns the object name in the field selector of a list or watch. RBAC matches that name against `resourceNames`.
-fn selected_name(query: &Query) -> &str {
+fn name_in_field_selector(query: &Query) -> &str {
     let mut terms = query.get("fieldSelector").unwrap_or_default().split(',');
     let name = terms.find_map(|term| term.strip_prefix("metadata.name="));
     name.map_or("", |name| name.strip_prefix('=').unwrap_or(name))

@@ -8,90 +8,90 @@ use serde_json::{Value, json};
 /// The verbs, API group and resources of a rule. Lists are separated by spaces, and `core` stands for the core group.
 type RuleRow = (&'static str, &'static str, &'static str);
 
-const READ: &str = "get list watch";
-const WRITE: &str = "create delete deletecollection patch update";
-const READ_WRITE: &str = "create delete deletecollection get list patch update watch";
+const READ_VERBS: &str = "get list watch";
+const WRITE_VERBS: &str = "create delete deletecollection patch update";
+const READ_WRITE_VERBS: &str = "create delete deletecollection get list patch update watch";
 const POD_ACCESS: &str = "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
 
-const VIEW: &[RuleRow] = &[
+const VIEW_RULES: &[RuleRow] = &[
     (
-        READ,
+        READ_VERBS,
         "core",
         "configmaps endpoints persistentvolumeclaims persistentvolumeclaims/status pods \
          replicationcontrollers replicationcontrollers/scale serviceaccounts services services/status",
     ),
     (
-        READ,
+        READ_VERBS,
         "core",
         "bindings events limitranges namespaces/status pods/log pods/status \
          replicationcontrollers/status resourcequotas resourcequotas/status",
     ),
-    (READ, "core", "namespaces"),
-    (READ, "discovery.k8s.io", "endpointslices"),
+    (READ_VERBS, "core", "namespaces"),
+    (READ_VERBS, "discovery.k8s.io", "endpointslices"),
     (
-        READ,
+        READ_VERBS,
         "apps",
         "controllerrevisions daemonsets daemonsets/status deployments deployments/scale \
          deployments/status replicasets replicasets/scale replicasets/status statefulsets \
          statefulsets/scale statefulsets/status",
     ),
-    (READ, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
-    (READ, "batch", "cronjobs cronjobs/status jobs jobs/status"),
+    (READ_VERBS, "autoscaling", "horizontalpodautoscalers horizontalpodautoscalers/status"),
+    (READ_VERBS, "batch", "cronjobs cronjobs/status jobs jobs/status"),
     (
-        READ,
+        READ_VERBS,
         "extensions",
         "daemonsets daemonsets/status deployments deployments/scale deployments/status ingresses \
          ingresses/status networkpolicies replicasets replicasets/scale replicasets/status \
          replicationcontrollers/scale",
     ),
-    (READ, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
-    (READ, "networking.k8s.io", "ingresses ingresses/status networkpolicies"),
-    (READ, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
+    (READ_VERBS, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
+    (READ_VERBS, "networking.k8s.io", "ingresses ingresses/status networkpolicies"),
+    (READ_VERBS, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
-const EDIT: &[RuleRow] = &[
-    (READ, "core", POD_ACCESS),
+const EDIT_RULES: &[RuleRow] = &[
+    (READ_VERBS, "core", POD_ACCESS),
     ("impersonate", "core", "serviceaccounts"),
-    (WRITE, "core", "pods pods/attach pods/exec pods/portforward pods/proxy"),
+    (WRITE_VERBS, "core", "pods pods/attach pods/exec pods/portforward pods/proxy"),
     ("create", "core", "pods/eviction"),
     (
-        WRITE,
+        WRITE_VERBS,
         "core",
         "configmaps events persistentvolumeclaims replicationcontrollers \
          replicationcontrollers/scale secrets serviceaccounts services services/proxy",
     ),
     ("create", "core", "serviceaccounts/token"),
     (
-        WRITE,
+        WRITE_VERBS,
         "apps",
         "daemonsets deployments deployments/rollback deployments/scale replicasets \
          replicasets/scale statefulsets statefulsets/scale",
     ),
-    (WRITE, "autoscaling", "horizontalpodautoscalers"),
-    (WRITE, "batch", "cronjobs jobs"),
+    (WRITE_VERBS, "autoscaling", "horizontalpodautoscalers"),
+    (WRITE_VERBS, "batch", "cronjobs jobs"),
     (
-        WRITE,
+        WRITE_VERBS,
         "extensions",
         "daemonsets deployments deployments/rollback deployments/scale ingresses networkpolicies \
          replicasets replicasets/scale replicationcontrollers/scale",
     ),
-    (WRITE, "policy", "poddisruptionbudgets"),
-    (WRITE, "networking.k8s.io", "ingresses networkpolicies"),
-    (READ_WRITE, "coordination.k8s.io", "leases"),
-    (WRITE, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
+    (WRITE_VERBS, "policy", "poddisruptionbudgets"),
+    (WRITE_VERBS, "networking.k8s.io", "ingresses networkpolicies"),
+    (READ_WRITE_VERBS, "coordination.k8s.io", "leases"),
+    (WRITE_VERBS, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
-const ADMIN: &[RuleRow] = &[
+const ADMIN_RULES: &[RuleRow] = &[
     ("create", "authorization.k8s.io", "localsubjectaccessreviews"),
-    (READ_WRITE, "rbac.authorization.k8s.io", "rolebindings roles"),
+    (READ_WRITE_VERBS, "rbac.authorization.k8s.io", "rolebindings roles"),
 ];
 
-const BASIC_USER: &[RuleRow] = &[
+const BASIC_USER_RULES: &[RuleRow] = &[
     ("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
     ("create", "authentication.k8s.io", "selfsubjectreviews"),
 ];
 
-const AUTH_DELEGATOR: &[RuleRow] = &[
+const AUTH_DELEGATOR_RULES: &[RuleRow] = &[
     ("create", "authentication.k8s.io", "tokenreviews"),
     ("create", "authorization.k8s.io", "subjectaccessreviews"),
 ];
@@ -103,9 +103,9 @@ const ISSUER_URLS: &str = "/.well-known/openid-configuration /.well-known/openid
     /openid/v1/jwks /openid/v1/jwks/";
 
 pub(super) fn default_rbac_objects() -> &'static [Value] {
-    static OBJECTS: LazyLock<Vec<Value>> =
+    static ROLES_AND_BINDINGS: LazyLock<Vec<Value>> =
         LazyLock::new(|| [system_roles(), user_facing_roles()].concat());
-    &OBJECTS
+    &ROLES_AND_BINDINGS
 }
 
 /// Returns the roles that are not aggregated, with their bindings.
@@ -113,8 +113,8 @@ fn system_roles() -> Vec<Value> {
     let everything = [resource_rules(&[("*", "*", "*")]), url_rules("*", "*")].concat();
     let roles = [
         ("cluster-admin", everything, "system:masters"),
-        ("system:auth-delegator", resource_rules(AUTH_DELEGATOR), ""),
-        ("system:basic-user", resource_rules(BASIC_USER), "system:authenticated"),
+        ("system:auth-delegator", resource_rules(AUTH_DELEGATOR_RULES), ""),
+        ("system:basic-user", resource_rules(BASIC_USER_RULES), "system:authenticated"),
         ("system:discovery", url_rules("get", DISCOVERY_URLS), "system:authenticated"),
         (
             "system:public-info-viewer",
@@ -144,7 +144,7 @@ fn user_facing_roles() -> Vec<Value> {
     let labels =
         |role: &str| json!({format!("rbac.authorization.k8s.io/aggregate-to-{role}"): "true"});
     let roles =
-        [("view", VIEW, Some("edit")), ("edit", EDIT, Some("admin")), ("admin", ADMIN, None)];
+        [("view", VIEW_RULES, Some("edit")), ("edit", EDIT_RULES, Some("admin")), ("admin", ADMIN_RULES, None)];
     let objects = roles.into_iter().flat_map(|(name, rows, parent)| {
         let aggregated = json!({
             "kind": "ClusterRole", "metadata": {"name": name, "labels": parent.map(labels)},
@@ -162,15 +162,15 @@ fn user_facing_roles() -> Vec<Value> {
 fn resource_rules(rows: &[RuleRow]) -> Vec<Value> {
     let rule = |(verbs, group, resources): &RuleRow| {
         let group = if *group == "core" { "" } else { group };
-        json!({"verbs": words(verbs), "apiGroups": [group], "resources": words(resources)})
+        json!({"verbs": split_words(verbs), "apiGroups": [group], "resources": split_words(resources)})
     };
     rows.iter().map(rule).collect()
 }
 
 fn url_rules(verb: &str, urls: &str) -> Vec<Value> {
-    vec![json!({"verbs": [verb], "nonResourceURLs": words(urls)})]
+    vec![json!({"verbs": [verb], "nonResourceURLs": split_words(urls)})]
 }
 
-fn words(text: &str) -> Vec<&str> {
+fn split_words(text: &str) -> Vec<&str> {
     text.split_whitespace().collect()
 }

@@ -32,14 +32,14 @@ impl ApiServer {
         let why = if matches!(&*r.kind, "Role" | "ClusterRole") {
             // The URL of a `POST` has no name for `resourceNames` to match.
             let name = if live.is_some() || writer.patches { object.name() } else { "" };
-            if self.has_verb(user, "escalate", r, object.namespace(), name) {
+            if self.has_permission(user, "escalate", r, object.namespace(), name) {
                 return Ok(());
             }
             self.role_escalation(user, object, live)
         } else {
             let (role, _) = referenced_role_location(object);
             let name = object.text("/roleRef/name");
-            if self.has_verb(user, "bind", role, object.namespace(), name) {
+            if self.has_permission(user, "bind", role, object.namespace(), name) {
                 return Ok(());
             }
             // A real server names the binding's resource here, not the role's.
@@ -51,7 +51,7 @@ impl ApiServer {
         })
     }
 
-    fn has_verb(&self, user: &User, verb: &str, r: &Resource, namespace: &str, name: &str) -> bool {
+    fn has_permission(&self, user: &User, verb: &str, r: &Resource, namespace: &str, name: &str) -> bool {
         let request = RequestAttributes::Resource(ResourceAttributes {
             verb: verb.to_owned(),
             group: r.group.to_string(),

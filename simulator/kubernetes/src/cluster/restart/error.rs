@@ -3,7 +3,7 @@
 use std::{fmt, io};
 
 use super::state::step_name;
-use crate::cluster::{ApiRequest, request::list_requests};
+use crate::cluster::{ApiRequest, request::format_request_list};
 
 /// A failed restart check. `Debug` prints the message, so that `unwrap` is readable.
 #[derive(thiserror::Error)]
@@ -36,7 +36,7 @@ pub enum RestartFailure {
     /// The controller kept changing objects, or kept sending a write that fails.
     #[error(
         "the controller never stopped writing; its last writes were:{}",
-        list_requests(.last_writes)
+        format_request_list(.last_writes)
     )]
     NeverSettled { last_writes: Vec<String> },
     /// The controller, a task or a step panicked.
@@ -48,14 +48,14 @@ pub enum RestartFailure {
     /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.
     #[error(
         "the simulated cluster does not support these requests or features (for a custom \
-         resource, apply its CRD in the setup):{}", list_requests(.what)
+         resource, apply its CRD in the setup):{}", format_request_list(.what)
     )]
     NotServed { what: Vec<String> },
     /// The controller's future completed.
     #[error("the controller's future completed, but `RestartCheck` needs a controller that runs until it is dropped")]
     Returned,
     /// The controller's ServiceAccount lacks a permission.
-    #[error("RBAC denied these requests; add them to the controller's role:{}", list_requests(.requests))]
+    #[error("RBAC denied these requests; add them to the controller's role:{}", format_request_list(.requests))]
     Denied { requests: Vec<String> },
     /// The operating system refused to create the check's thread or runtime.
     #[error("cannot create the thread or tokio runtime for `RestartCheck`: {0}")]

@@ -20,7 +20,7 @@ pub use self::error::{RestartError, RestartFailure};
 pub(super) use self::process::Process;
 use self::{
     process::WriteLog,
-    state::{ClusterState, ObjectAges},
+    state::{ClusterState, ObjectCreationSteps},
 };
 use super::{
     ApiRequest, Cluster,
@@ -69,7 +69,7 @@ impl<F: AsyncFn(&Cluster) + Send> Step for F {
     }
 }
 
-struct Outcome {
+struct RunOutcome {
     /// The settled state after the setup and after each step.
     states: Vec<ClusterState>,
     writes: usize,
@@ -128,13 +128,13 @@ impl<'a> RestartCheck<'a> {
     pub fn run(self) -> Result<Vec<ApiRequest>, RestartError> {
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("restart check".to_owned());
-            let thread = thread.stack_size(STACK_BYTES).spawn_scoped(scope, move || self.compare());
+            let thread = thread.stack_size(STACK_BYTES).spawn_scoped(scope, move || self.compare_runs());
             let thread = thread.map_err(RestartFailure::Runtime)?;
             thread.join().unwrap_or_else(|panic| resume_unwind(panic))
         })
     }
 
-    fn compare(&self) -> Result<Vec<ApiRequest>, RestartError> {
+    fn compare_runs(&self) -> Result<Vec<ApiRequest>, RestartError> {
         let expected = self.run_once(&WriteLog::killing_after(None))?;
         // A second undisturbed run keeps random values from being blamed on a restart.
         let repeated = self.run_once(&WriteLog::killing_after(None))?;
@@ -144,32 +144,32 @@ impl<'a> RestartCheck<'a> {
         let mut restarts = Vec::new();
         for number in 1..=expected.writes.max(repeated.writes) {
             let log = WriteLog::killing_after(Some(number));
-            let failed = |failure| RestartError { restart: log.fatal_write(), failure };
+            let failed = |failure| RestartError { restart: log.write_before_kill(), failure };
             let actual = self.run_once(&log).map_err(failed)?;
             if let Some(diff) = state::diff(&expected.states, &actual.states) {
-                return Err(failed(match log.fatal_write() {
+                return Err(failed(match log.write_before_kill() {
                     Some(_) => RestartFailure::Diverged { diff },
                     None => RestartFailure::NotRepeatable { diff },
                 }));
             }
-            restarts.extend(log.fatal_write().map(|it| *it.1));
+            restarts.extend(log.write_before_kill().map(|it| *it.1));
         }
         if restarts.is_empty() { Err(RestartFailure::NeverWrote.into()) } else { Ok(restarts) }
     }
 
-    fn run_once(&self, log: &WriteLog) -> Result<Outcome, RestartFailure> {
+    fn run_once(&self, log: &WriteLog) -> Result<RunOutcome, RestartFailure> {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().start_paused(true).build();
         let runtime = runtime.map_err(RestartFailure::Runtime)?;
         let run = async {
             let cluster = Cluster::start();
             self.run_step(&cluster, 0, &*self.setup).await?;
-            let mut ages = ObjectAges::default();
+            let mut ages = ObjectCreationSteps::default();
             ages.record(&cluster.server.api.lock(), "by the setup");
             let outcome = tokio::select! {
                 biased;
                 Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
-                () = log.wait_for_more_attempts_than(MAX_WRITES) => Err(log.never_settled()),
+                () = log.wait_for_more_attempts_than(MAX_WRITES) => Err(log.never_settled_error()),
                 outcome = self.run_steps(&cluster, log, ages) => outcome,
             };
             let requests = cluster.denied_requests();
@@ -179,7 +179,7 @@ impl<'a> RestartCheck<'a> {
             check_all_served(log.unserved_requests())?;
             outcome
         };
-        panics::catch_all(|| runtime.block_on(run))
+        panics::catch_all_panics(|| runtime.block_on(run))
             .map_err(|message| RestartFailure::Panicked { message })?
     }
 
@@ -207,21 +207,21 @@ impl<'a> RestartCheck<'a> {
         &self,
         cluster: &Cluster,
         log: &WriteLog,
-        mut ages: ObjectAges,
-    ) -> Result<Outcome, RestartFailure> {
+        mut ages: ObjectCreationSteps,
+    ) -> Result<RunOutcome, RestartFailure> {
         let mut states = Vec::new();
         let steps = self.steps.iter().map(Some);
         for (number, step) in std::iter::once(None).chain(steps).enumerate() {
             if let Some(step) = step {
                 self.run_step(cluster, number, &**step).await?;
             }
-            self.settle(log).await?;
+            self.wait_until_settled(log).await?;
             let api = cluster.server.api.lock();
             check_all_served(state::unmodelled_features(&api))?;
             ages.record(&api, &format!("after {}", state::step_name(number)));
             states.push(ClusterState::capture(&api, log.generated_names(), &ages, &self.ignored));
         }
-        Ok(Outcome { states, writes: log.write_count() })
+        Ok(RunOutcome { states, writes: log.write_count() })
     }
 
     async fn run_step(
@@ -234,10 +234,10 @@ impl<'a> RestartCheck<'a> {
         finished.map_err(|_| RestartFailure::StepTimedOut { step: number })
     }
 
-    async fn settle(&self, log: &WriteLog) -> Result<(), RestartFailure> {
+    async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {
         let next_attempt = || log.wait_for_more_attempts_than(log.attempt_count());
         let quiet = async { while timeout(self.quiet_time(), next_attempt()).await.is_ok() {} };
-        timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled())
+        timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
     /// Returns how long the controller must make no write to count as settled, plus its downtime during a restart.

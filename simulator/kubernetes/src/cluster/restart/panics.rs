@@ -7,12 +7,12 @@ use std::{
 };
 
 thread_local! {
-    /// The first panic on this thread since [`catch_all`] was called.
+    /// The first panic on this thread since [`catch_all_panics`] was called.
     static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
 }
 
 /// Runs `body`, and fails with the message of the first panic on this thread, even if `body` caught it.
-pub(super) fn catch_all<T>(body: impl FnOnce() -> T) -> Result<T, String> {
+pub(super) fn catch_all_panics<T>(body: impl FnOnce() -> T) -> Result<T, String> {
     // Stable tokio has no other way to learn of a panic in a detached task.
     static WRAP_HOOK: Once = Once::new();
     WRAP_HOOK.call_once(|| {

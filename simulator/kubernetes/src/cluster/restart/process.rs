@@ -20,10 +20,10 @@ use crate::{
 };
 
 /// The number of recent writes that [`RestartFailure::NeverSettled`] lists.
-const SHOWN_WRITES: usize = 5;
+const MAX_WRITES_IN_ERROR: usize = 5;
 
 #[derive(Default)]
-struct Record {
+struct WriteLogState {
     writes: Vec<ApiRequest>,
     /// Successful and failed writes, with their HTTP codes. Either kind shows that the controller is still working.
     attempts: Vec<String>,
@@ -37,12 +37,12 @@ struct Record {
 
 /// The log of a controller's writes in one test run, across its restarts. Clones share the same log.
 #[derive(Clone)]
-pub(super) struct WriteLog(watch::Sender<Record>);
+pub(super) struct WriteLog(watch::Sender<WriteLogState>);
 
 impl WriteLog {
     /// Creates a log that kills the controller after the write with this number, counted from 1.
     pub(super) fn killing_after(number: Option<usize>) -> Self {
-        Self(watch::Sender::new(Record { kill_after: number, ..Record::default() }))
+        Self(watch::Sender::new(WriteLogState { kill_after: number, ..WriteLogState::default() }))
     }
 
     pub(super) fn start_process(&self) -> Process {
@@ -58,7 +58,7 @@ impl WriteLog {
     }
 
     /// Returns the write after which the controller was killed, and its number.
-    pub(super) fn fatal_write(&self) -> Option<(usize, Box<ApiRequest>)> {
+    pub(super) fn write_before_kill(&self) -> Option<(usize, Box<ApiRequest>)> {
         let record = self.0.borrow();
         let number = record.kill_after?;
         Some((number, Box::new(record.writes.get(number - 1)?.clone())))
@@ -72,9 +72,9 @@ impl WriteLog {
         self.0.borrow().unserved.clone()
     }
 
-    pub(super) fn never_settled(&self) -> RestartFailure {
+    pub(super) fn never_settled_error(&self) -> RestartFailure {
         let writes = &self.0.borrow().attempts;
-        let last_writes = writes[writes.len().saturating_sub(SHOWN_WRITES)..].to_vec();
+        let last_writes = writes[writes.len().saturating_sub(MAX_WRITES_IN_ERROR)..].to_vec();
         RestartFailure::NeverSettled { last_writes }
     }
 
@@ -82,7 +82,7 @@ impl WriteLog {
         self.wait_for(|record| record.attempts.len() > count).await;
     }
 
-    async fn wait_for(&self, condition: impl Fn(&Record) -> bool) {
+    async fn wait_for(&self, condition: impl Fn(&WriteLogState) -> bool) {
         // This cannot fail, because `self` is a sender.
         let _ = self.0.subscribe().wait_for(condition).await;
     }

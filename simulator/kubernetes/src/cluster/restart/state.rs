@@ -40,7 +40,7 @@ const ASSIGNED_FIELDS: [&str; 8] = [
 ];
 
 /// Patterns for values that the cluster assigns, each with the placeholder that replaces it before states are compared.
-static ASSIGNED_TEXTS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
+static ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     let patterns = [
         ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
         (r"[0-9]{4}(-[0-9]{2}){2}[T ][0-9:]{8}(\.[0-9]+)?(Z| UTC|[+-][0-9:]{5})", "<time>"),
@@ -59,9 +59,9 @@ pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
 
 /// Maps each object's UID to the test step in which it was created. Runs compare that step, because UIDs differ.
 #[derive(Default)]
-pub(super) struct ObjectAges(BTreeMap<String, String>);
+pub(super) struct ObjectCreationSteps(BTreeMap<String, String>);
 
-impl ObjectAges {
+impl ObjectCreationSteps {
     /// Records `when`, such as "by the setup", as the creation step of each object that is new since the last call.
     pub(super) fn record(&mut self, api: &ApiServer, when: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
@@ -100,7 +100,7 @@ impl ClusterState {
     pub(super) fn capture(
         api: &ApiServer,
         generated: BTreeSet<String>,
-        ages: &ObjectAges,
+        ages: &ObjectCreationSteps,
         ignored: &[(String, String)],
     ) -> Self {
         let resources = api.resources();
@@ -119,10 +119,10 @@ impl ClusterState {
         for (resource, objects) in &objects {
             for object in objects {
                 let normalizer =
-                    Normalizer { generated: &generated, ages, object, kind: &resource.kind };
+                    ObjectNormalizer { generated: &generated, ages, object, kind: &resource.kind };
                 let place = format!("{}/{}", object.namespace(), object.name());
                 let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
-                state.entry(normalizer.text(&key)).or_default().push(normalizer.fields(ignored));
+                state.entry(normalizer.normalize_text(&key)).or_default().push(normalizer.normalized_fields(ignored));
             }
         }
         state.values_mut().for_each(|objects| objects.sort());
@@ -130,23 +130,23 @@ impl ClusterState {
     }
 }
 
-struct Normalizer<'a> {
+struct ObjectNormalizer<'a> {
     /// The generated names, each with the replacement of its suffix.
     generated: &'a [(String, &'a str)],
-    ages: &'a ObjectAges,
+    ages: &'a ObjectCreationSteps,
     object: &'a Value,
     kind: &'a str,
 }
 
-impl Normalizer<'_> {
-    fn fields(&self, ignored: &[(String, String)]) -> Fields {
+impl ObjectNormalizer<'_> {
+    fn normalized_fields(&self, ignored: &[(String, String)]) -> Fields {
         let mut object = self.object.clone();
         if let Some(metadata) = object["metadata"].as_object_mut() {
             metadata.remove("managedFields");
             metadata.remove("generation");
         }
         let mut fields = Fields::new();
-        flatten("", &self.value(&object), &mut fields);
+        flatten("", &self.normalize_value(&object), &mut fields);
         fields.extend(
             self.ages.0.get(object.uid()).map(|it| ("/metadata/uid".to_owned(), it.clone())),
         );
@@ -157,11 +157,11 @@ impl Normalizer<'_> {
         fields
     }
 
-    fn value(&self, value: &Value) -> Value {
+    fn normalize_value(&self, value: &Value) -> Value {
         match value {
-            Value::String(text) => self.text(text).into(),
+            Value::String(text) => self.normalize_text(text).into(),
             Value::Array(items) => {
-                let mut items: Vec<Value> = items.iter().map(|item| self.value(item)).collect();
+                let mut items: Vec<Value> = items.iter().map(|item| self.normalize_value(item)).collect();
                 // Endpoints are ordered by assigned addresses and names.
                 if ["Endpoints", "EndpointSlice"].contains(&self.kind) {
                     items.sort_by_cached_key(Value::to_string);
@@ -171,7 +171,7 @@ impl Normalizer<'_> {
             Value::Object(fields) => {
                 let mut normalized = serde_json::Map::new();
                 let mut fields: Vec<_> =
-                    fields.iter().map(|(key, it)| (self.text(key), self.field(key, it))).collect();
+                    fields.iter().map(|(key, it)| (self.normalize_text(key), self.normalize_field(key, it))).collect();
                 fields.sort_by(|a, b| {
                     a.0.cmp(&b.0).then_with(|| a.1.to_string().cmp(&b.1.to_string()))
                 });
@@ -188,16 +188,16 @@ impl Normalizer<'_> {
         }
     }
 
-    fn field(&self, key: &str, value: &Value) -> Value {
+    fn normalize_field(&self, key: &str, value: &Value) -> Value {
         match key {
             "observedGeneration" if *value == self.object.generation() => "<current>".into(),
             "observedGeneration" => "<outdated>".into(),
             _ if ASSIGNED_FIELDS.contains(&key) => "<assigned>".into(),
-            _ => self.value(value),
+            _ => self.normalize_value(value),
         }
     }
 
-    fn text(&self, text: &str) -> String {
+    fn normalize_text(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (name, suffix) in self.generated {
             if text.contains(name) {
@@ -205,7 +205,7 @@ impl Normalizer<'_> {
                 text = text.replace(name, &format!("{prefix}{suffix}"));
             }
         }
-        for (pattern, replacement) in ASSIGNED_TEXTS.iter() {
+        for (pattern, replacement) in ASSIGNED_VALUE_PATTERNS.iter() {
             text = pattern.replace_all(&text, *replacement).into_owned();
         }
         text

@@ -19,7 +19,7 @@ use super::{
     object::{Meta, ObjectKey},
     pods,
     queue::{Controller, Requeue},
-    workload::{self, integer},
+    workload::{self, integer_at},
 };
 use crate::api::{
     ApiServer, ObjectChange,
@@ -39,7 +39,7 @@ impl Controller for DeploymentController {
         if change.is_for_resource(&DEPLOYMENTS) {
             vec![ObjectKey::from_object(object)]
         } else if change.is_for_resource(&REPLICA_SETS) {
-            workload::interested_owners(change, api, &DEPLOYMENTS)
+            workload::owners_to_reconcile(change, api, &DEPLOYMENTS)
         } else if change.is_for_resource(&PODS) && (change.deleted || pods::is_finished(object)) {
             // `Recreate` waits for terminating pods, which no ReplicaSet's status counts.
             Vec::from_iter(deployment_of_pod(api, object))
@@ -122,15 +122,15 @@ impl DeploymentSync<'_, '_> {
 
     /// Returns `spec.replicas` of the ReplicaSet at `index`.
     fn size(&self, index: usize) -> i64 {
-        integer(&self.sets[index], "/spec/replicas")
+        integer_at(&self.sets[index], "/spec/replicas")
     }
 
-    fn available(&self, index: usize) -> i64 {
-        integer(&self.sets[index], "/status/availableReplicas")
+    fn available_pods(&self, index: usize) -> i64 {
+        integer_at(&self.sets[index], "/status/availableReplicas")
     }
 
     /// Returns the sum of an integer field over all ReplicaSets.
-    fn total(&self, pointer: &str) -> i64 {
-        self.sets.iter().map(|set| integer(set, pointer)).sum()
+    fn sum_over_sets(&self, pointer: &str) -> i64 {
+        self.sets.iter().map(|set| integer_at(set, pointer)).sum()
     }
 }

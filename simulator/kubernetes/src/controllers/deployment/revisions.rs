@@ -10,7 +10,7 @@ use crate::{
     controllers::{
         client::ApiResult,
         object::{Meta, controller_reference, ensure_object_at},
-        workload::{integer, is_namespace_terminating, template_hash},
+        workload::{integer_at, is_namespace_terminating, template_hash},
     },
 };
 
@@ -99,11 +99,11 @@ impl DeploymentSync<'_, '_> {
         if let Some(new) = self.new {
             return Ok(new);
         }
-        let mut set = self.build_set(size);
+        let mut set = self.build_replica_set(size);
         while self.cluster.get(&REPLICA_SETS, set.namespace(), set.name()).is_some() {
-            let collisions = integer(&self.deployment, "/status/collisionCount");
+            let collisions = integer_at(&self.deployment, "/status/collisionCount");
             self.deployment["status"]["collisionCount"] = (collisions + 1).into();
-            set = self.build_set(size);
+            set = self.build_replica_set(size);
         }
         let name = set.name().to_owned();
         let set = self.cluster.create(&REPLICA_SETS, set).inspect_err(|error| {
@@ -121,9 +121,9 @@ impl DeploymentSync<'_, '_> {
         Ok(*self.new.insert(self.sets.len() - 1))
     }
 
-    fn build_set(&self, size: i64) -> Value {
+    fn build_replica_set(&self, size: i64) -> Value {
         let deployment = &self.deployment;
-        let collisions = integer(deployment, "/status/collisionCount");
+        let collisions = integer_at(deployment, "/status/collisionCount");
         let hash = template_hash(&deployment["spec"]["template"], collisions);
         let template = template_with_hash(deployment, &hash);
         let mut selector = deployment["spec"]["selector"].clone();
@@ -145,15 +145,15 @@ impl DeploymentSync<'_, '_> {
 
     /// Deletes the oldest ReplicaSets in excess of `revisionHistoryLimit`, unless they still have pods.
     pub(super) fn truncate_history(&mut self) -> ApiResult {
-        let limit = integer(&self.deployment, "/spec/revisionHistoryLimit");
+        let limit = integer_at(&self.deployment, "/spec/revisionHistoryLimit");
         let mut old = self.old_sets();
         old.retain(|index| !self.sets[*index].is_terminating());
         old.sort_by_key(|index| revision(&self.sets[*index]));
         old.truncate(old.len().saturating_sub(usize::try_from(limit).unwrap_or(usize::MAX)));
         for index in old {
             let set = &self.sets[index];
-            let is_observed = integer(set, "/status/observedGeneration") >= set.generation();
-            if is_observed && self.size(index) == 0 && integer(set, "/status/replicas") == 0 {
+            let is_observed = integer_at(set, "/status/observedGeneration") >= set.generation();
+            if is_observed && self.size(index) == 0 && integer_at(set, "/status/replicas") == 0 {
                 self.cluster.delete(&REPLICA_SETS, set)?;
             }
         }

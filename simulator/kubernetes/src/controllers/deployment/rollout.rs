@@ -3,13 +3,13 @@
 use super::DeploymentSync;
 use crate::{
     api::resource::PODS,
-    controllers::{client::ApiResult, object::Meta, pods, workload::integer},
+    controllers::{client::ApiResult, object::Meta, pods, workload::integer_at},
 };
 
 impl DeploymentSync<'_, '_> {
     /// Scales the new ReplicaSet up as far as `maxSurge` allows. If it allows nothing, scales the old ones down.
     pub(super) fn roll_out(&mut self) -> ApiResult {
-        let room = (self.spec.max_replicas - self.total("/spec/replicas")).max(0);
+        let room = (self.spec.max_replicas - self.sum_over_sets("/spec/replicas")).max(0);
         let current = self.new.map_or(0, |new| self.size(new));
         let size = (current + room).min(self.spec.replicas);
         let new = self.ensure_new_set(size)?;
@@ -18,35 +18,35 @@ impl DeploymentSync<'_, '_> {
 
     fn scale_down_old_sets(&mut self, new: usize) -> ApiResult {
         // New pods that are not available yet use up `maxUnavailable`, so a broken template stops the rollout.
-        let starting = self.size(new) - self.available(new);
-        let mut removable = self.total("/spec/replicas") - self.spec.min_available - starting;
+        let starting = self.size(new) - self.available_pods(new);
+        let mut removable = self.sum_over_sets("/spec/replicas") - self.spec.min_available - starting;
         if removable <= 0 {
             return Ok(());
         }
         for old in self.old_sets() {
-            let unavailable = (self.size(old) - self.available(old)).clamp(0, removable);
-            self.shrink(old, unavailable)?;
+            let unavailable = (self.size(old) - self.available_pods(old)).clamp(0, removable);
+            self.scale_down_by(old, unavailable)?;
             removable -= unavailable;
         }
         // A ReplicaSet's status still counts the pods that its controller is about to delete.
-        let staying = (0..self.sets.len()).map(|it| self.available(it).min(self.size(it)));
+        let staying = (0..self.sets.len()).map(|it| self.available_pods(it).min(self.size(it)));
         let mut spare = (staying.sum::<i64>() - self.spec.min_available).max(0);
         for old in self.old_sets() {
             let count = self.size(old).min(spare);
-            self.shrink(old, count)?;
+            self.scale_down_by(old, count)?;
             spare -= count;
         }
         Ok(())
     }
 
-    fn shrink(&mut self, index: usize, count: i64) -> ApiResult {
+    fn scale_down_by(&mut self, index: usize, count: i64) -> ApiResult {
         if count == 0 { Ok(()) } else { self.resize(index, self.size(index) - count) }
     }
 
     /// Scales the old ReplicaSets to zero, and the new one up once all old pods have ended.
     pub(super) fn recreate(&mut self) -> ApiResult {
         for old in self.old_sets() {
-            self.shrink(old, self.size(old))?;
+            self.scale_down_by(old, self.size(old))?;
         }
         if self.old_sets().into_iter().any(|old| self.may_have_running_pods(old)) {
             return Ok(());
@@ -59,8 +59,8 @@ impl DeploymentSync<'_, '_> {
         let set = &self.sets[index];
         let all = self.cluster.list(&PODS, Some(set.namespace()));
         let mut own = all.iter().filter(|pod| pod.controller_uid() == Some(set.uid()));
-        integer(set, "/status/observedGeneration") < set.generation()
-            || integer(set, "/status/replicas") > 0
+        integer_at(set, "/status/observedGeneration") < set.generation()
+            || integer_at(set, "/status/replicas") > 0
             || own.any(|pod| !pods::is_finished(pod))
     }
 }

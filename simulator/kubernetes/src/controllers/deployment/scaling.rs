@@ -12,13 +12,13 @@ use super::{
 };
 use crate::{
     api::resource::REPLICA_SETS,
-    controllers::{client::ApiResult, object::Meta, workload::integer},
+    controllers::{client::ApiResult, object::Meta, workload::integer_at},
 };
 
 impl DeploymentSync<'_, '_> {
     /// Whether the Deployment's `spec.replicas` has changed since one of its non-empty ReplicaSets was last resized.
     pub(super) fn is_scaling(&self) -> bool {
-        let mut desired = self.active_sets().into_iter().filter_map(|it| self.sized_for(it));
+        let mut desired = self.active_sets().into_iter().filter_map(|it| self.replicas_at_last_resize(it));
         desired.any(|desired| desired != self.spec.replicas)
     }
 
@@ -27,7 +27,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Returns the Deployment's `spec.replicas` at the time of a ReplicaSet's last resize.
-    fn sized_for(&self, index: usize) -> Option<i64> {
+    fn replicas_at_last_resize(&self, index: usize) -> Option<i64> {
         integer_annotation(&self.sets[index], DESIRED_REPLICAS_ANNOTATION)
     }
 
@@ -39,8 +39,8 @@ impl DeploymentSync<'_, '_> {
             return only.map_or(Ok(()), |only| self.resize(only, replicas));
         }
         let is_saturated = self.new.is_some_and(|new| {
-            self.sized_for(new) == Some(replicas)
-                && (self.size(new), self.available(new)) == (replicas, replicas)
+            self.replicas_at_last_resize(new) == Some(replicas)
+                && (self.size(new), self.available_pods(new)) == (replicas, replicas)
         });
         if is_saturated {
             let new = self.new;
@@ -55,7 +55,7 @@ impl DeploymentSync<'_, '_> {
 
     fn scale_proportionally(&mut self, mut active: Vec<usize>) -> ApiResult {
         let allowed = if self.spec.replicas > 0 { self.spec.max_replicas } else { 0 };
-        let change = allowed - self.total("/spec/replicas");
+        let change = allowed - self.sum_over_sets("/spec/replicas");
         // Among ReplicaSets of equal size, the newer one grows first and the older one shrinks first.
         if change > 0 {
             active.reverse();
@@ -80,7 +80,7 @@ impl DeploymentSync<'_, '_> {
     fn proportional_size(&self, index: usize, allowed: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);
-        match before.unwrap_or_else(|| integer(&self.deployment, "/status/replicas")) {
+        match before.unwrap_or_else(|| integer_at(&self.deployment, "/status/replicas")) {
             0 => self.size(index),
             before => {
                 (self.size(index).saturating_mul(allowed).saturating_add(before / 2)) / before

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use crate::controllers::workload::integer;
+use crate::controllers::workload::integer_at;
 
 pub(super) struct DeploymentSpec {
     pub(super) replicas: i64,
@@ -20,7 +20,7 @@ pub(super) struct DeploymentSpec {
 impl DeploymentSpec {
     pub(super) fn from_deployment(deployment: &Value) -> Self {
         let spec = &deployment["spec"];
-        let replicas = integer(spec, "/replicas");
+        let replicas = integer_at(spec, "/replicas");
         let rolling = spec["strategy"]["type"] == "RollingUpdate";
         let resolve = |field: &str, round_up: i64| {
             let value = &spec["strategy"]["rollingUpdate"][field];
@@ -33,7 +33,7 @@ impl DeploymentSpec {
             (0, 0) if rolling => (0, 1),
             limits => limits,
         };
-        let deadline = integer(spec, "/progressDeadlineSeconds");
+        let deadline = integer_at(spec, "/progressDeadlineSeconds");
         Self {
             replicas,
             paused: spec["paused"] == true,

@@ -8,7 +8,7 @@ use crate::controllers::{
     object::{Meta, timestamp_from_json, timestamp_to_json},
     queue::Requeue,
     replica_set::REPLICA_FAILURE,
-    workload::{integer, replace_condition, set_status_counts},
+    workload::{integer_at, replace_condition, set_status_counts},
 };
 
 const PROGRESSING: &str = "Progressing";
@@ -40,15 +40,15 @@ impl Progress {
 impl DeploymentSync<'_, '_> {
     /// Updates the replica counts and the `Available` condition.
     pub(super) fn update_counts(&mut self) {
-        let available = self.total("/status/availableReplicas");
-        let updated = self.new.map_or(0, |new| integer(&self.sets[new], "/status/replicas"));
+        let available = self.sum_over_sets("/status/availableReplicas");
+        let updated = self.new.map_or(0, |new| integer_at(&self.sets[new], "/status/replicas"));
         let counts = [
             ("observedGeneration", self.deployment.generation()),
-            ("replicas", self.total("/status/replicas")),
+            ("replicas", self.sum_over_sets("/status/replicas")),
             ("updatedReplicas", updated),
-            ("readyReplicas", self.total("/status/readyReplicas")),
+            ("readyReplicas", self.sum_over_sets("/status/readyReplicas")),
             ("availableReplicas", available),
-            ("unavailableReplicas", (self.total("/spec/replicas") - available).max(0)),
+            ("unavailableReplicas", (self.sum_over_sets("/spec/replicas") - available).max(0)),
         ];
         set_status_counts(&mut self.deployment, &counts);
         let (status, reason, message) = if available >= self.spec.min_available {
@@ -87,7 +87,7 @@ impl DeploymentSync<'_, '_> {
         }
         let status = &self.deployment["status"];
         // After a complete rollout, pods that fail or are added do not start the deadline again.
-        if old_replicas(status) == 0 && self.has_progress(Progress::NewReplicaSetAvailable) {
+        if old_replicas(status) == 0 && self.has_progress_reason(Progress::NewReplicaSetAvailable) {
             return;
         }
         let subject = match self.new {
@@ -102,7 +102,7 @@ impl DeploymentSync<'_, '_> {
             self.write_condition(
                 PROGRESSING,
                 "True",
-                &reason(Progress::ReplicaSetUpdated),
+                &reason_text(Progress::ReplicaSetUpdated),
                 &message,
             );
         } else if self.progress_deadline().is_some_and(|at| at < self.cluster.now()) {
@@ -114,7 +114,7 @@ impl DeploymentSync<'_, '_> {
     /// Returns when a rollout in progress times out.
     fn progress_deadline(&self) -> Option<Timestamp> {
         let ended = [Progress::NewReplicaSetAvailable, Progress::ProgressDeadlineExceeded];
-        if ended.into_iter().any(|reason| self.has_progress(reason)) {
+        if ended.into_iter().any(|reason| self.has_progress_reason(reason)) {
             return None;
         }
         let since = timestamp_from_json(&self.deployment.condition(PROGRESSING)?["lastUpdateTime"]);
@@ -125,29 +125,29 @@ impl DeploymentSync<'_, '_> {
     pub(super) fn is_complete(&self) -> bool {
         let status = &self.deployment["status"];
         let counts = ["/replicas", "/updatedReplicas", "/availableReplicas"];
-        counts.into_iter().all(|count| integer(status, count) == self.spec.replicas)
-            && integer(status, "/observedGeneration") >= self.deployment.generation()
+        counts.into_iter().all(|count| integer_at(status, count) == self.spec.replicas)
+            && integer_at(status, "/observedGeneration") >= self.deployment.generation()
     }
 
     /// Records a pause or a resumption, so that paused time does not count towards the progress deadline.
     pub(super) fn update_paused_condition(&mut self) {
-        if self.has_progress(Progress::ProgressDeadlineExceeded) {
+        if self.has_progress_reason(Progress::ProgressDeadlineExceeded) {
             return;
         }
         if self.spec.paused {
             self.set_progress(Progress::DeploymentPaused, "Deployment is paused");
-        } else if self.has_progress(Progress::DeploymentPaused) {
+        } else if self.has_progress_reason(Progress::DeploymentPaused) {
             self.set_progress(Progress::DeploymentResumed, "Deployment is resumed");
         }
     }
 
-    fn has_progress(&self, progress: Progress) -> bool {
-        self.deployment.condition(PROGRESSING).is_some_and(|it| it["reason"] == reason(progress))
+    fn has_progress_reason(&self, progress: Progress) -> bool {
+        self.deployment.condition(PROGRESSING).is_some_and(|it| it["reason"] == reason_text(progress))
     }
 
     pub(super) fn set_progress(&mut self, progress: Progress, message: &str) {
         if self.spec.progress_deadline.is_some() {
-            self.set_condition(PROGRESSING, progress.status(), &reason(progress), message);
+            self.set_condition(PROGRESSING, progress.status(), &reason_text(progress), message);
         }
     }
 
@@ -171,16 +171,16 @@ impl DeploymentSync<'_, '_> {
     }
 }
 
-fn reason(progress: Progress) -> String {
+fn reason_text(progress: Progress) -> String {
     format!("{progress:?}")
 }
 
 fn old_replicas(status: &Value) -> i64 {
-    integer(status, "/replicas") - integer(status, "/updatedReplicas")
+    integer_at(status, "/replicas") - integer_at(status, "/updatedReplicas")
 }
 
 fn has_progressed(before: &Value, after: &Value) -> bool {
     let counts = ["/updatedReplicas", "/readyReplicas", "/availableReplicas"];
     old_replicas(after) < old_replicas(before)
-        || counts.into_iter().any(|count| integer(after, count) > integer(before, count))
+        || counts.into_iter().any(|count| integer_at(after, count) > integer_at(before, count))
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::controllers::{
     object::{Meta, timestamp_from_json},
-    workload::integer,
+    workload::integer_at,
 };
 
 const INITIAL_DELAY: SignedDuration = SignedDuration::from_secs(10);
@@ -31,7 +31,7 @@ impl FailureBackoff {
     }
 
     /// Returns the time before which no pod may be created.
-    pub(super) fn end(&self) -> Option<Timestamp> {
+    pub(super) fn next_creation_time(&self) -> Option<Timestamp> {
         let doublings = self.failures.checked_sub(1)?.min(10);
         self.last_failure?.checked_add((INITIAL_DELAY * (1 << doublings)).min(MAX_DELAY)).ok()
     }
@@ -43,7 +43,7 @@ fn finish_time(pod: &Value) -> Option<Timestamp> {
     let exits: Option<Vec<Timestamp>> =
         statuses.map(|it| timestamp_from_json(&it["state"]["terminated"]["finishedAt"])).collect();
     let unready = pod.condition("Ready").filter(|ready| ready["status"] == "False");
-    let grace = SignedDuration::from_secs(integer(pod, "/metadata/deletionGracePeriodSeconds"));
+    let grace = SignedDuration::from_secs(integer_at(pod, "/metadata/deletionGracePeriodSeconds"));
     let last_exit = exits.into_iter().flatten().max();
     last_exit
         .or_else(|| timestamp_from_json(&unready?["lastTransitionTime"]))

@@ -29,12 +29,12 @@ impl Controller for JobTtlController {
     }
 
     fn affected(&mut self, change: &ObjectChange, _: &ApiServer) -> Vec<ObjectKey> {
-        let expires = change.is_for_resource(&JOBS) && expiry(&change.object).is_some();
+        let expires = change.is_for_resource(&JOBS) && ttl_expiry_time(&change.object).is_some();
         Vec::from_iter(expires.then(|| ObjectKey::from_object(&change.object)))
     }
 
     fn reconcile(&mut self, cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResult<Requeue> {
-        match cluster.get(&JOBS, &key.namespace, &key.name).and_then(|job| expiry(&job)) {
+        match cluster.get(&JOBS, &key.namespace, &key.name).and_then(|job| ttl_expiry_time(&job)) {
             Some(at) if at > cluster.now() => Ok(Requeue::At(at)),
             Some(_) => {
                 let propagation = Some(Propagation::Foreground);
@@ -47,7 +47,7 @@ impl Controller for JobTtlController {
     }
 }
 
-fn expiry(job: &Value) -> Option<Timestamp> {
+fn ttl_expiry_time(job: &Value) -> Option<Timestamp> {
     let ttl = job["spec"]["ttlSecondsAfterFinished"].as_i64().filter(|_| !job.is_terminating())?;
     let finished = timestamp_from_json(&final_condition(job)?["lastTransitionTime"])?;
     finished.checked_add(SignedDuration::from_secs(ttl)).ok()

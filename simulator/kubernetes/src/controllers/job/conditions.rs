@@ -8,31 +8,31 @@ use super::JobSync;
 use crate::controllers::{
     object::{Meta, timestamp_to_json},
     pods,
-    workload::{integer, replace_condition},
+    workload::{integer_at, replace_condition},
 };
 
 /// The Job condition types for success and failure, as (set once the outcome is known, set once all pods have ended).
-const OUTCOMES: [(&str, &str); 2] = [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
+const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] = [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
 const SUCCESS_TARGET: &str = "SuccessCriteriaMet";
 const FAILURE_TARGET: &str = "FailureTarget";
-const SUSPENDED: &str = "Suspended";
+const SUSPENDED_CONDITION: &str = "Suspended";
 
 /// Returns the `Complete` or `Failed` condition of a Job that has finished.
 pub(super) fn final_condition(job: &Value) -> Option<&Value> {
-    let mut conditions = OUTCOMES.iter().filter_map(|(_, last)| job.condition(last));
+    let mut conditions = OUTCOME_CONDITION_TYPES.iter().filter_map(|(_, last)| job.condition(last));
     conditions.find(|condition| condition["status"] == "True")
 }
 
 impl JobSync<'_, '_> {
     pub(super) fn is_outcome_decided(&self) -> bool {
-        OUTCOMES.iter().any(|(target, _)| self.job.condition_is_true(target))
+        OUTCOME_CONDITION_TYPES.iter().any(|(target, _)| self.job.condition_is_true(target))
     }
 
     pub(super) fn decide_outcome(&mut self) {
         if self.is_outcome_decided() {
             return;
         }
-        let succeeded = integer(&self.job, "/status/succeeded");
+        let succeeded = integer_at(&self.job, "/status/succeeded");
         let completions = self.job["spec"]["completions"].as_i64().unwrap_or(1);
         let (kind, reason, message) = if self.exceeds_backoff_limit() {
             (FAILURE_TARGET, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
@@ -48,20 +48,20 @@ impl JobSync<'_, '_> {
 
     /// Whether the Job has exceeded `backoffLimit`. With `restartPolicy: OnFailure`, container restarts count too.
     fn exceeds_backoff_limit(&self) -> bool {
-        let limit = integer(&self.job, "/spec/backoffLimit");
+        let limit = integer_at(&self.job, "/spec/backoffLimit");
         let running =
             self.pods.iter().filter(|it| matches!(pods::phase(it), "Running" | "Pending"));
         let statuses = running.flat_map(|pod| {
             let init = pod.items("/status/initContainerStatuses");
             init.iter().chain(pod.items("/status/containerStatuses"))
         });
-        let restarts: i64 = statuses.map(|status| integer(status, "/restartCount")).sum();
+        let restarts: i64 = statuses.map(|status| integer_at(status, "/restartCount")).sum();
         let restarts_count = self.job.text("/spec/template/spec/restartPolicy") == "OnFailure";
-        integer(&self.job, "/status/failed") > limit || (restarts_count && restarts >= limit.max(1))
+        integer_at(&self.job, "/status/failed") > limit || (restarts_count && restarts >= limit.max(1))
     }
 
     pub(super) fn finish_if_pods_ended(&mut self) {
-        let outcome = OUTCOMES.iter().find(|(target, _)| self.job.condition_is_true(target));
+        let outcome = OUTCOME_CONDITION_TYPES.iter().find(|(target, _)| self.job.condition_is_true(target));
         let Some(&(target, last)) = outcome else { return };
         if !self.pods.iter().all(|pod| pods::is_finished(pod)) {
             return;
@@ -86,13 +86,13 @@ impl JobSync<'_, '_> {
     }
 
     pub(super) fn update_suspended_condition(&mut self) {
-        match (self.is_suspended(), self.job.condition_is_true(SUSPENDED)) {
+        match (self.is_suspended(), self.job.condition_is_true(SUSPENDED_CONDITION)) {
             (true, false) => {
-                self.set_condition(SUSPENDED, "True", "JobSuspended", "Job suspended");
+                self.set_condition(SUSPENDED_CONDITION, "True", "JobSuspended", "Job suspended");
                 self.cluster.record_event(&self.job, "Suspended", "Job suspended");
             }
             (false, true) => {
-                self.set_condition(SUSPENDED, "False", "JobResumed", "Job resumed");
+                self.set_condition(SUSPENDED_CONDITION, "False", "JobResumed", "Job resumed");
                 self.cluster.record_event(&self.job, "Resumed", "Job resumed");
             }
             _ => {}

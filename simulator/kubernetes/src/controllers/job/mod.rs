@@ -23,7 +23,7 @@ use super::{
     pods,
     queue::{Controller, Requeue},
     unmodelled::unmodelled_job_feature,
-    workload::{self, count_matching, integer},
+    workload::{self, count_matching, integer_at},
 };
 use crate::api::{
     ApiServer, ObjectChange,
@@ -45,7 +45,7 @@ impl Controller for JobController {
 
     fn affected(&mut self, change: &ObjectChange, api: &ApiServer) -> Vec<ObjectKey> {
         if change.is_for_resource(&PODS) {
-            return workload::interested_owners(change, api, &JOBS);
+            return workload::owners_to_reconcile(change, api, &JOBS);
         }
         if !change.is_for_resource(&JOBS) {
             return Vec::new();
@@ -131,9 +131,9 @@ impl JobSync<'_, '_> {
             }
             return Ok(Requeue::No);
         }
-        let awaited = if self.replaces_terminating_pods() { 0 } else { self.terminating() };
+        let awaited = if self.replaces_terminating_pods() { 0 } else { self.count_terminating_pods() };
         let missing = desired - count - awaited;
-        if let Some(end) = self.backoff.end().filter(|end| missing > 0 && *end > self.cluster.now())
+        if let Some(end) = self.backoff.next_creation_time().filter(|end| missing > 0 && *end > self.cluster.now())
         {
             return Ok(Requeue::At(end));
         }
@@ -144,8 +144,8 @@ impl JobSync<'_, '_> {
     }
 
     fn desired_active(&self, active: i64) -> i64 {
-        let parallelism = integer(&self.job, "/spec/parallelism");
-        let succeeded = integer(&self.job, "/status/succeeded");
+        let parallelism = integer_at(&self.job, "/spec/parallelism");
+        let succeeded = integer_at(&self.job, "/status/succeeded");
         match self.job["spec"]["completions"].as_i64() {
             _ if self.is_suspended() => 0,
             Some(completions) => (completions - succeeded).min(parallelism).max(0),
@@ -164,7 +164,7 @@ impl JobSync<'_, '_> {
         self.pods.iter().filter(|pod| workload::is_active(pod)).cloned().collect()
     }
 
-    fn terminating(&self) -> i64 {
+    fn count_terminating_pods(&self) -> i64 {
         count_matching(&self.pods, |pod| pod.is_terminating() && !pods::is_finished(pod))
     }
 

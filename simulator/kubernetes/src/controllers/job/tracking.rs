@@ -12,13 +12,13 @@ use crate::{
         client::ApiResult,
         object::Meta,
         pods,
-        workload::{count_matching, integer, set_status_counts},
+        workload::{count_matching, integer_at, set_status_counts},
     },
 };
 
-const UNCOUNTED: &str = "uncountedTerminatedPods";
-const SUCCEEDED: &str = "succeeded";
-const FAILED: &str = "failed";
+const UNCOUNTED_PODS_FIELD: &str = "uncountedTerminatedPods";
+const SUCCEEDED_FIELD: &str = "succeeded";
+const FAILED_FIELD: &str = "failed";
 
 impl JobSync<'_, '_> {
     /// Adds the pods that have ended to `status.succeeded` and `status.failed`, and removes their finalizers.
@@ -26,16 +26,16 @@ impl JobSync<'_, '_> {
         let mut released = self.pods.clone();
         released.retain(|pod| {
             pod.has_finalizer(TRACKING_FINALIZER)
-                && (self.counter_for(pod).is_some() || self.job.is_terminating())
+                && (self.status_counter_for_pod(pod).is_some() || self.job.is_terminating())
         });
         let mut newly_ended = Vec::new();
         for pod in &released {
-            let Some(counter) = self.counter_for(pod) else { continue };
-            let uids = &mut self.job["status"][UNCOUNTED][counter];
+            let Some(counter) = self.status_counter_for_pod(pod) else { continue };
+            let uids = &mut self.job["status"][UNCOUNTED_PODS_FIELD][counter];
             let mut list = uids.as_array().cloned().unwrap_or_default();
             if !list.iter().any(|uid| uid == pod.uid()) {
                 list.push(pod.uid().into());
-                newly_ended.push((&**pod, counter == SUCCEEDED));
+                newly_ended.push((&**pod, counter == SUCCEEDED_FIELD));
             }
             *uids = list.into();
         }
@@ -46,24 +46,24 @@ impl JobSync<'_, '_> {
         for pod in &released {
             remove_tracking_finalizer(self.cluster, pod)?;
         }
-        for counter in [SUCCEEDED, FAILED] {
+        for counter in [SUCCEEDED_FIELD, FAILED_FIELD] {
             let status = &self.job["status"];
-            let uncounted = status[UNCOUNTED][counter].as_array().into_iter().flatten();
-            let total = uncounted.fold(integer(status, &format!("/{counter}")), |sum, _| sum + 1);
+            let uncounted = status[UNCOUNTED_PODS_FIELD][counter].as_array().into_iter().flatten();
+            let total = uncounted.fold(integer_at(status, &format!("/{counter}")), |sum, _| sum + 1);
             set_status_counts(&mut self.job, &[(counter, total)]);
         }
-        self.job["status"][UNCOUNTED] = json!({});
+        self.job["status"][UNCOUNTED_PODS_FIELD] = json!({});
         self.reload_pods();
         Ok(())
     }
 
     /// Returns the Job's status counter for `pod` (`succeeded` or `failed`), or `None` if the pod has not ended.
-    fn counter_for(&self, pod: &Value) -> Option<&'static str> {
+    fn status_counter_for_pod(&self, pod: &Value) -> Option<&'static str> {
         let is_given_up = self.replaces_terminating_pods() || self.is_outcome_decided();
         match pods::phase(pod) {
-            "Succeeded" => Some(SUCCEEDED),
-            "Failed" => Some(FAILED),
-            _ => (pod.is_terminating() && is_given_up).then_some(FAILED),
+            "Succeeded" => Some(SUCCEEDED_FIELD),
+            "Failed" => Some(FAILED_FIELD),
+            _ => (pod.is_terminating() && is_given_up).then_some(FAILED_FIELD),
         }
     }
 
@@ -72,7 +72,7 @@ impl JobSync<'_, '_> {
         let active = self.active_pods();
         set_status_counts(&mut self.job, &[("active", count_matching(&active, |_| true))]);
         self.job["status"]["ready"] = count_matching(&active, pods::is_ready).into();
-        self.job["status"]["terminating"] = self.terminating().into();
+        self.job["status"]["terminating"] = self.count_terminating_pods().into();
         if self.job["status"] != self.stored["status"] {
             self.stored = self.cluster.update_status(&JOBS, self.job.clone())?;
             self.job = (*self.stored).clone();
