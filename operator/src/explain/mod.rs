@@ -215,7 +215,7 @@ fn summarize_external_member(
 
 fn describe_member_status(observed: &Observed, ordinal: u32) -> String {
     match observed.reports.get(&ordinal) {
-        None => "not queried: its pod has no IP address".to_owned(),
+        None => "not queried, because the member's pod has no IP address".to_owned(),
         Some(Err(why)) => format!("unknown: {why}"),
         Some(Ok(report)) => describe_status_response(report),
     }
@@ -334,8 +334,8 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
     if !checks.is_empty() {
         notes.push(format!(
-            "the operator takes this step only if the following holds (this command does not \
-             check it): {}",
+            "the operator takes this step only if these preconditions hold, which this command \
+             does not check: {}",
             checks.join(", ")
         ));
     }
@@ -354,17 +354,19 @@ fn skipped_check_notes(
     let notes = [
         (
             is_one_corrupt,
-            "one member's data differs from the others'. This command does not find out which \
-             member, because every member would have to hash all its keys",
+            "etcd has raised a CORRUPT alarm: one member's data differs from the others'. This \
+             command does not find out which member, because every member would have to hash all \
+             its keys",
         ),
         (
             is_outdated,
-            "this operator release has a new pod template, which it rolls out to a few clusters \
-             at a time. This command cannot tell whether it is this cluster's turn",
+            "this operator release has a new pod template, which it rolls out to a few clusters at \
+             a time. This command cannot tell whether this cluster has to wait for other clusters",
         ),
         (
             lacks_certificates(desired),
-            "the cluster has no certificates yet. If this lasts, the conditions say why",
+            "the cluster has no certificates yet. If they do not appear soon, see the \
+             EtcdCluster's status conditions for the cause",
         ),
     ];
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))
@@ -373,7 +375,7 @@ fn skipped_check_notes(
 /// Formats the status that the operator last wrote, for use when no member is reachable.
 fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
     let mut notes = vec![format!(
-        "last status written by the operator: {:?}, {} healthy voters of {} members",
+        "last status written by the operator: phase {:?}, {} of {} members are healthy voters",
         status.phase, status.ready_replicas, status.replicas
     )];
     notes.extend(status.conditions.iter().map(|it| {

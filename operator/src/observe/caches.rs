@@ -70,7 +70,7 @@ pub struct ClusterObjects {
 
 /// The caches will never sync because their watches have ended.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the watches have ended")]
+#[error("the operator's Kubernetes watches ended before its caches had synced")]
 pub struct CachesClosed;
 
 /// The future returned by [`ObjectCaches::wait_until_synced`]. It fails when the operator is shutting down.
@@ -164,7 +164,8 @@ impl ObjectCaches {
         let url = pod.annotations().get(PEER_URL_ANNOTATION);
         if url.is_some_and(|url| *url != identity.peer_url(0)) {
             let message =
-                "spec.tls changed the peer URL during the restore; the operator retries the restore"
+                "an edit of spec.tls changed the peer URL during the restore, so the operator \
+                 retries the restore"
                     .to_owned();
             view.state = AgentState::Failed { message, finished: None };
         }

@@ -102,7 +102,7 @@ impl ExternalMembers {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
             endpoints: join.endpoints.clone(),
-            found: Err("its endpoints have not been queried yet".to_owned()),
+            found: Err("the operator has not queried spec.bootstrap.join.endpoints yet".to_owned()),
         });
         let members = observed.status.members.iter();
         let has_left = cluster.spec.size == 0
@@ -210,7 +210,8 @@ pub(super) async fn observe_join_target(
     let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
     if clusters.len() > 1 {
         let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
-        return Err(format!("its endpoints belong to different etcd clusters: {}", ids.join(", ")));
+        return Err(format!("the URLs in spec.bootstrap.join.endpoints belong to different etcd \
+             clusters (IDs {}). List the endpoints of only one cluster", ids.join(", ")));
     }
     let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {
@@ -230,8 +231,8 @@ pub(super) async fn observe_join_target(
 }
 
 const TLS_ENDPOINT_ADVICE: &str = "For a TLS endpoint, spec.bootstrap.join.secretRef must name a \
-     Secret whose ca.crt verifies the server for that host, and whose tls.crt and tls.key the \
-     server accepts";
+     Secret with the server's CA (ca.crt) and a client certificate that the server accepts \
+     (tls.crt, tls.key). The server's certificate must be valid for the endpoint's host";
 
 async fn fetch_join_target_at(
     url: &str,
@@ -261,7 +262,7 @@ async fn fetch_member_details(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Result<JoinTargetMember, String> {
-    let mut why = "it advertises no client URL".to_owned();
+    let mut why = "the member advertises no client URL".to_owned();
     for url in member.client_urls.iter().chain(endpoints) {
         let asked = async {
             let (client, login) = connections.connect_and_log_in(dial, url).await?;

@@ -30,17 +30,20 @@ use crate::{
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum JoinDenied {
     #[error(
-        "it belongs to an EtcdCluster in another namespace, whose owner must approve the join: \
-         `kubectl annotate etcdcluster {target} {ALLOW_JOIN_ANNOTATION}={joiner}` (if that annotation \
-         exists, append `,{joiner}` to its value)"
+        "the target cluster belongs to an EtcdCluster in another namespace, whose owner must \
+         approve the join: `kubectl annotate etcdcluster {target} \
+         {ALLOW_JOIN_ANNOTATION}={joiner}` (if that annotation exists, append `,{joiner}` to its \
+         value)"
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "it may belong to an EtcdCluster in another namespace, which the operator has no permission \
-         to read. Ask the operator's administrator to add its hosts to --allowed-join-targets"
+        "the target cluster may belong to an EtcdCluster in another namespace, which the operator \
+         has no permission to read. Ask the operator's administrator to add the target's hosts to \
+         --allowed-join-targets"
     )]
     Forbidden,
-    #[error("the operator failed to check whether it belongs to another namespace, and will retry")]
+    #[error("the operator failed to check whether the target cluster belongs to another namespace, \
+         and will retry")]
     Unchecked,
     #[error(
         "the operator does not allow the endpoint {endpoint}. For a Service in this namespace, write \
@@ -49,8 +52,9 @@ enum JoinDenied {
     )]
     EndpointNotAllowed { endpoint: String, namespace: String },
     #[error(
-        "the operator does not allow the peer URL of one of its members. Ask the operator's \
-         administrator to add the hosts from `etcdctl member list` to --allowed-join-targets"
+        "the operator does not allow the peer URL of a member of the target cluster. Ask the \
+         operator's administrator to add the hosts from `etcdctl member list` to \
+         --allowed-join-targets"
     )]
     PeerNotAllowed,
 }

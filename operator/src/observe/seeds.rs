@@ -61,7 +61,8 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
     let stripped = || {
         format!(
-            "its annotation {SEED_INPUTS_ANNOTATION} was removed: exempt seed pods (names ending in -seed) from admission policies"
+            "the pod's annotation {SEED_INPUTS_ANNOTATION} was removed, probably by an admission \
+             policy. Exempt the pods named *-seed, which initialize the volumes, from that policy"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);

@@ -8,7 +8,8 @@
 use super::{Observed, parse_member_id};
 use crate::{cluster::identity::ClusterIdentity, etcd::Member};
 
-const SPLIT_BRAIN_MESSAGE: &str = "it has bootstrapped an empty cluster, and writes to that cluster will be lost. To replace the member, delete its PVC and then its pod";
+const SPLIT_BRAIN_MESSAGE: &str = "the member has bootstrapped an empty cluster, and writes to \
+     that cluster will be lost. To replace the member, delete its PVC and then its pod";
 
 impl Observed {
     /// Ignores the status report of a member that has bootstrapped its own empty cluster (`beganAgain` in the status).

@@ -18,11 +18,12 @@ pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(
 pub(super) enum StatusError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     LoginRequired,
-    #[error("etcd rejects the username and password of the join Secret")]
+    #[error("etcd rejects the username and password of the join Secret \
+         (spec.bootstrap.join.secretRef)")]
     LoginRejected,
     #[error(
-        "the login with the password of the join Secret timed out: the member has no quorum, or too \
-         little CPU"
+        "the etcd login with the password from spec.bootstrap.join.secretRef timed out. The member \
+         probably has no quorum, or too little CPU"
     )]
     LoginTimedOut,
     #[error("request timed out")]

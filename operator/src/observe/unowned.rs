@@ -81,10 +81,10 @@ impl OtherOperatorResources {
                  migrate, {join}"
             ),
             Self::Volumes(claims) => format!(
-                "{name} has PVCs created by another operator ({}), which are left unchanged. To \
-                 use them, start that operator again. To migrate, {way}. To ignore them and start \
-                 empty: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-                 {START_EMPTY_ANNOTATION}={}`",
+                "EtcdCluster {name} has PVCs created by another operator ({}), which are left \
+                 unchanged. To use them, start that operator again. To migrate, {way}. To ignore \
+                 them and start empty: `kubectl annotate etcdcluster {name} -n {namespace} \
+                 --overwrite {START_EMPTY_ANNOTATION}={}`",
                 claims.join(", "),
                 Self::claim_prefix(name)
             ),

@@ -235,16 +235,16 @@ impl fmt::Display for RestartReason {
         f.write_str(match self {
             Self::Outdated => "its template is outdated",
             Self::Requested => "a restart was requested by annotation",
-            Self::Fenced => "it is fenced by the annotation etcd.etcd.io/fenced and must stop",
-            Self::Released => "it is no longer fenced",
-            Self::EarlierMember => "it belongs to an earlier member",
-            Self::VolumeGone => "its volume was deleted before it started",
-            Self::ForceNewCluster => "it starts with force-new-cluster, as approved",
-            Self::RecoveryOver => "it ran with force-new-cluster and must not start with it again",
+            Self::Fenced => "the member must stop because the annotation etcd.etcd.io/fenced lists it",
+            Self::Released => "the annotation etcd.etcd.io/fenced no longer lists the member",
+            Self::EarlierMember => "the pod was created for an earlier member with the same name",
+            Self::VolumeGone => "the pod's PVC was deleted before the pod started",
+            Self::ForceNewCluster => "the approved quorum recovery starts this member with force-new-cluster",
+            Self::RecoveryOver => "the quorum recovery is done, so etcd must now run without force-new-cluster",
             Self::HeldBack => "its container was killed and is in restart back-off",
             Self::Stranded => "it is isolated from the other members",
-            Self::Standoff => "it and another member wait for each other to start",
-            Self::Locked => "it trusts only CAs whose private keys are lost",
+            Self::Standoff => "this member and another are deadlocked, each waiting for the other to start",
+            Self::Locked => "the member trusts only CAs whose private keys are lost",
             #[expect(deprecated)]
             Self::SecondCluster => "its member was removed, and serves an empty cluster of its own",
         })
@@ -272,7 +272,8 @@ impl Action {
                 f.write_str("disarm the CORRUPT alarm, since all members have the same data")
             }
             DisarmAlarm { id } => {
-                write!(f, "disarm the CORRUPT alarm of {id:x}, whose cause is gone")
+                write!(f, "disarm the CORRUPT alarm of member {id:x}, which was removed or is not \
+                     corrupt")
             }
             Defragment { .. } => write!(f, "defragment the database of member {member}"),
             EnableDowngrade { to } => {
@@ -288,7 +289,8 @@ impl Action {
             DisarmSpaceAlarm { id } => {
                 write!(
                     f,
-                    "disarm the NOSPACE alarm of {id:x}: the database is below its quota again"
+                    "disarm the NOSPACE alarm of member {id:x}: the database is below its quota \
+                     again"
                 )
             }
             _ => f.write_str(self.event_reason()),
@@ -307,18 +309,20 @@ impl Action {
                 write!(f, "move leadership from {from} to {to}")
             }
             Self::RemoveOther { id, name } => {
-                write!(f, "remove external member {name} ({id:x}), as requested by the annotation")
+                write!(f, "remove external member {name} ({id:x}), as requested by the \
+                     remove-members annotation")
             }
             Self::RemoveMember { why: RemovalReason::ScaleDown, .. } => {
                 write!(f, "remove member {member}")
             }
             Self::RemoveMember { why: RemovalReason::LearnerLate, .. } => {
-                write!(f, "remove learner {member}, which missed its deadline")
+                write!(f, "remove learner {member}, which did not start or catch up in time")
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => {
                 write!(
                     f,
-                    "remove learner {member}, which started with the ID of the previous member"
+                    "remove learner {member}, which wrongly started with the ID of the member that \
+                     it replaces"
                 )
             }
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
@@ -337,7 +341,7 @@ impl Action {
                  the pod would delete its volume"
             ),
             Self::WakeKubelet { .. } => {
-                write!(f, "trigger a resync of the pod of member {member}: its volume is bound now")
+                write!(f, "make the kubelet retry the pod of member {member}, now that its PVC is bound")
             }
             Self::GrowVolume { size, .. } => {
                 write!(f, "grow the volume of member {member} to {size}")
@@ -345,8 +349,8 @@ impl Action {
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,
-                "keep volume {volume} of the former member {member}, which may hold the only \
-                 copy of some writes; when it is no longer needed, set its \
+                "keep volume {volume} of the former member {member}, because it may hold the only \
+                 copy of some writes. When the PersistentVolume is no longer needed, set its \
                  persistentVolumeReclaimPolicy to Delete"
             ),
             other => other.fmt_maintenance_action(f, &member),

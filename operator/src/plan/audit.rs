@@ -17,7 +17,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuditFinding {
     /// The plan takes an action while the membership is unknown.
-    #[error("{0} is planned while the membership is unknown")]
+    #[error("the plan would {0} while the membership is unknown")]
     Blind(String),
     /// The plan removes a voter although the remaining responsive voters would not form a quorum.
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
@@ -38,13 +38,13 @@ pub enum AuditFinding {
     #[error("the plan restarts member {0} for a spec change while it is the leader")]
     LeaderRestarted(u32),
     /// The plan restarts a pod whose UID differs from the observed one.
-    #[error("the plan restarts member {0} using a pod UID that was not observed")]
+    #[error("the plan restarts member {0} by deleting a pod whose UID differs from the observed pod's")]
     UnseenPod(u32),
     /// The plan promotes a learner although the responsive voters would not form a quorum afterwards.
     #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]
     Promotion { id: u64, left: usize, voters: usize },
     /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
-    #[error("the plan removes member {0:x} for data loss, but it responds and has its volume")]
+    #[error("the plan removes member {0:x} for data loss, but the member responds and has its volume")]
     Unproven(u64),
     /// The plan removes a responsive member before its replacement has the data.
     #[error(
@@ -59,10 +59,10 @@ pub enum AuditFinding {
     )]
     DataGoesWithPod(u32),
     /// The plan uses `force-new-cluster` while there is quorum, on several members, or without approval.
-    #[error("force-new-cluster is planned {0}")]
+    #[error("the plan sets force-new-cluster {0}")]
     Forced(&'static str),
     /// The plan changes the membership while a member is running with `force-new-cluster`.
-    #[error("{0} is planned while a member runs with force-new-cluster")]
+    #[error("the plan would {0} while a member runs with force-new-cluster")]
     BesideForced(String),
     /// The plan changes a peer URL to one on which the pod does not listen.
     #[error("the plan gives member {0} a peer URL on which its pod does not listen")]

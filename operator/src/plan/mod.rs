@@ -202,7 +202,7 @@ fn plan_by_membership(desired: &Desired, observed: &Observed, now: Timestamp) ->
         Membership::Unknown { why } => plan_without_quorum(desired, observed, now, why),
         Membership::Withheld if desired.size > 0 => plan_login_required(desired, observed, now),
         Membership::Withheld => plan_without_quorum(desired, observed, now, LOGIN_REQUIRED_MESSAGE),
-        Membership::NotAsked => plan_without_quorum(desired, observed, now, "no member runs"),
+        Membership::NotAsked => plan_without_quorum(desired, observed, now, "no member is running"),
     }
 }
 
@@ -282,9 +282,9 @@ fn plan_known_membership(
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
     if external_members::have_externals_rebootstrapped(observed, members) {
-        let why = "the external members do not list this cluster's members and have less data: they \
-             were probably bootstrapped again without their volumes; stop them, or point clients \
-             at this cluster";
+        let why = "the external members probably lost their volumes and bootstrapped again, \
+             because they have less data and do not list this cluster's members. Stop the external \
+             members, or point clients at this cluster";
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }

@@ -236,7 +236,8 @@ impl Waiting {
                 "Recovering",
                 Fault,
                 message!(
-                    "recovering lost quorum from {member}, as requested by the annotation{}",
+                    "recovering lost quorum from {member}, as requested by the recover-quorum \
+                     annotation{}",
                     parenthesized_suffix(trouble)
                 ),
             ),
@@ -257,7 +258,7 @@ impl Waiting {
             Self::Leftovers { member, what } => (
                 "WaitingForCleanup",
                 Step,
-                message!("the {what} of the previous {member} is still being deleted"),
+                message!("the old {what} of {member} is still being deleted"),
             ),
             Self::VolumeGoing { member } => (
                 "VolumeClaimTerminating",
@@ -272,7 +273,8 @@ impl Waiting {
             }
             Self::Rollout { next, asked: true, why, .. } => {
                 let message = message!(
-                    "{next} will be restarted, as requested by its annotation, once {why}"
+                    "{next} will be restarted, as requested by the annotation \
+                     etcd.etcd.io/restart, once {why}"
                 );
                 ("RollingOut", Step, message)
             }
@@ -308,16 +310,17 @@ impl Waiting {
                 "ReplacingVolumes",
                 Step,
                 message!(
-                    "replacing the members' volumes: {left} left; the next step follows once {why}"
+                    "replacing the members' volumes: {left} left. The operator continues once \
+                     {why}"
                 ),
             ),
             Self::VolumeShrinkRefused { wanted, has, database: Some(bytes) } => (
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "volumes of {wanted} are too small for the database of about {} MiB, its second \
-                     copy and the WAL; set spec.storage.size back to {has}, or delete keys, compact \
-                     and defragment",
+                    "volumes of {wanted} are too small for the database of about {} MiB, plus the \
+                     WAL and the copy that defragmentation needs. Either set spec.storage.size \
+                     back to {has}, or delete keys, compact and defragment",
                     round_to_leading_digit(bytes.unsigned_abs() >> 20)
                 ),
             ),
@@ -325,18 +328,20 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the volumes have {has}, not {wanted}, and only a new edit replaces them: set \
-                     spec.storage.size to {has}. To shrink them, lower it again once the cluster is \
-                     Ready"
+                    "the spec asks for {wanted}, but the volumes have {has}. The operator shrinks \
+                     volumes only if they matched the spec before the edit. First set \
+                     spec.storage.size to {has}. To shrink the volumes, wait until the cluster is \
+                     Ready, then lower the size again"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the volumes have the StorageClass {has}, not {wanted}, and only a new edit \
-                     replaces them: set spec.storage.storageClassName to {has}. To migrate, change \
-                     it again once the cluster is Ready"
+                    "the volumes have the StorageClass {has}, not {wanted}. The operator migrates \
+                     volumes only if they matched the spec before the edit. First set \
+                     spec.storage.storageClassName to {has}. To migrate, wait until the cluster is \
+                     Ready, then change the field again"
                 ),
             ),
             Self::Fenced { member, is_resized } => {
@@ -365,14 +370,14 @@ impl Waiting {
                      the StatefulSet"
                 ),
             ),
-            Self::Stopping => ("Stopping", Step, message!("pods are stopping, volumes are kept")),
+            Self::Stopping => ("Stopping", Step, message!("spec.size is 0, so the pods are stopping. Their volumes are kept")),
             Self::ForeignMember { peer_urls } => (
                 "ForeignMember",
                 Fault,
                 message!(
-                    "a managed member has duplicate or unexpected peer URLs ({peer_urls:?}). \
-                     Remove the member with `etcdctl member remove`; the operator then adds it \
-                     again"
+                    "a managed member has duplicate or unexpected peer URLs ({}). \
+                     Remove the member with `etcdctl member remove`; the operator then adds it again",
+                    peer_urls.join(", ")
                 ),
             ),
             Self::JoinRefused { endpoints, why } => (
@@ -383,14 +388,15 @@ impl Waiting {
                 ),
             ),
             Self::Joining { cluster, others } => {
-                ("Joining", Step, message!("joining cluster {cluster:x} with the members {others}"))
+                ("Joining", Step, message!("joining the existing etcd cluster {cluster:x}, whose members are {others}"))
             }
             Self::OthersStay { others, word, votes: true, alone } => (
                 "OthersStay",
                 Step,
                 message!(
-                    "joined the existing cluster{}. Next: point clients at this cluster, make \
-                     sure {others} will not be restarted, then remove them: {word}",
+                    "joined the existing cluster{}. Next: point clients at this cluster, make sure \
+                     that the external members ({others}) will not be restarted, then remove them: \
+                     {word}",
                     if *alone {
                         ", whose external members still have quorum on their own"
                     } else {
@@ -402,20 +408,21 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "the new member has all data, but serves requests only once the removal of \
-                     {others} is approved. Make sure that {others} will not be restarted. Then \
-                     run {word} and immediately point clients at this cluster"
+                    "the new member has all data, but serves requests only after you approve the \
+                     removal of the external members ({others}). Make sure that they will not be \
+                     restarted. Then run {word} and immediately point clients at this cluster"
                 ),
             ),
             Self::BackupBeforeRemoval { backup, trouble, command } => (
                 "BackupBeforeRemoval",
                 Step,
                 message!(
-                    "the external members are removed once a backup is complete{}{}. If the store \
-                     cannot be repaired, remove them without a backup: {}",
-                    format_if_present(backup, |name| format!(", EtcdBackup {name}")),
+                    "the external members will be removed once a backup{} is complete{}. If the \
+                     backup store is broken and cannot be repaired, remove them without a backup: \
+                     {}",
+                    format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
                     parenthesized_suffix(trouble),
-                    if trouble.is_some() { command } else { "append /anyway to the annotation" }
+                    if trouble.is_some() { command } else { "append /anyway to the remove-members annotation" }
                 ),
             ),
             Self::OtherMembers { others, word } => (
@@ -431,11 +438,10 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "spec.size 0 hands the cluster over to its external voters, but only {others} \
-                     would replace {ours} managed members. Add external voters, or remove the \
-                     managed members as the other EtcdCluster's status describes. To stop the \
-                     cluster instead, set spec.size back to {ours} and remove the external \
-                     members first"
+                    "cannot scale to 0: only {others} external voters would replace the {ours} \
+                     managed members. Add external voters or, if another EtcdCluster runs them, \
+                     follow the steps in its status. To stop the cluster instead, set spec.size \
+                     back to {ours} and remove the external members first"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -443,8 +449,8 @@ impl Waiting {
                 Fault,
                 message!(
                     "the pods belong to etcd cluster {found}, but the status records cluster \
-                     {expected}, so the operator makes no changes. Restore the right volumes or, \
-                     to start a new cluster, create an EtcdCluster with another name"
+                     {expected}, so the operator makes no changes. Restore the recorded cluster's \
+                     volumes or, to start a new cluster, create an EtcdCluster with another name"
                 ),
             ),
             Self::NotOurs(UnownedObject { kind, name, owner }) => (
@@ -464,7 +470,8 @@ impl Waiting {
             Self::VolumesNotTaken { name, why } => (
                 "EarlierClusterKept",
                 Fault,
-                message!("{name} has not adopted the volumes of the earlier cluster yet: {why}"),
+                message!("EtcdCluster {name} has not adopted the volumes of the earlier cluster \
+                     yet: {why}"),
             ),
             Self::LoginRequired => (
                 "LoginRequired",
@@ -479,8 +486,8 @@ impl Waiting {
                 "KubernetesRefuses",
                 Fault,
                 message!(
-                    "Kubernetes refuses to {what}: {why}; change the spec, or the policy that \
-                     forbids it"
+                    "Kubernetes refuses to {what}: {why}. Change the spec, or the policy that \
+                     rejects the request"
                 ),
             ),
         }
@@ -529,11 +536,12 @@ fn earlier_volumes_message(
         format!(". An even earlier cluster with the UID {uid} also left PVCs: {claims}")
     });
     format!(
-        "an earlier cluster named {name} left PVCs behind ({claims}). The operator waits for you \
-         to choose, even if the spec restores a backup. To reuse their data: `kubectl annotate \
-         etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To \
-         keep the PVCs but start without their data: `kubectl annotate etcdcluster {name} -n \
-         {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`{}",
+        "an earlier cluster named {name} left PVCs behind ({claims}). The operator does not create \
+         the cluster until you decide whether to reuse them, even if the spec restores a backup. \
+         To reuse their data: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+         {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To keep the PVCs but start without their data: \
+         `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+         {START_EMPTY_ANNOTATION}={uid}`{}",
         others.collect::<String>()
     )
 }

@@ -160,7 +160,7 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
         Phase::Creating => "the cluster is being created",
         Phase::Scaling => "members are being added or removed",
         Phase::Upgrading => "members are being restarted",
-        Phase::Failed => "see the condition Degraded",
+        Phase::Failed => "the cluster has a problem: see the condition Degraded",
         Phase::Deleting => "the cluster is being deleted",
     };
     let holds = phase == Phase::Stopped || phase == Phase::Running && available;
@@ -223,17 +223,17 @@ fn available_condition(
             let endpoints = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
             let endpoints = endpoints.collect::<Vec<_>>().join(", ");
             let message = format!(
-                "size is 0: the managed members have left, and external members serve the \
-                 cluster: {endpoints}"
+                "spec.size is 0, and this operator's members have left the cluster. External \
+                 members now serve it at {endpoints}"
             );
             return new_condition(AVAILABLE, false, REASON_MOVED_OUT, message);
         }
         let mut claims = observed.claims.values();
         let has_data = claims.any(|claim| !claim.terminating) || observed.status.members.is_empty();
         let message = if has_data {
-            "size is 0; data is kept"
+            "the cluster is scaled to 0, and its data is kept"
         } else {
-            "size is 0, and the PVCs are gone: the data is lost unless there is a backup"
+            "spec.size is 0, and the PVCs are gone: the data is lost unless there is a backup"
         };
         return new_condition(AVAILABLE, false, REASON_STOPPED, message);
     }
@@ -300,7 +300,7 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
             "upgrade to the latest etcd patch release: the operator does not defragment this \
              version, because that may lose data"
         }
-        Defragmentation::Disabled => "defragment each member; the operator disarms the alarm",
+        Defragmentation::Disabled => "defragment each member, after which the operator disarms the alarm",
     };
     Some(format!(
         "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. \
@@ -446,11 +446,12 @@ fn has_unattributed_corruption(observed: &Observed) -> bool {
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
-const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs and no \
-     majority agrees: do not delete any member. Once all members respond, the operator replaces \
-     any member that differs from a majority. If there is still no majority, restore an earlier \
-     backup (`kubectl get etcdbackups`, annotation etcd.etcd.io/restore), or save each member's \
-     data with `etcdctl snapshot save` and allow writes again with `etcdctl alarm disarm`";
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. No \
+     majority shows which copy is correct, so do not delete any member. Once all members respond, \
+     the operator replaces any that differs from the majority. If there is still no majority, \
+     restore an earlier backup (`kubectl get etcdbackups`, annotation etcd.etcd.io/restore), or \
+     save each member's data with `etcdctl snapshot save` and allow writes again with `etcdctl \
+     alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

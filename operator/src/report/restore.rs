@@ -84,7 +84,8 @@ fn in_progress_status(
             time: reached.time.map(|it| Time(truncate_to_seconds(it))),
             message: (!reached.skipped.is_empty()).then(|| {
                 let names = reached.skipped.join(", ");
-                format!("an older backup and the archived writes were used, because the store has no snapshot of {names}")
+                format!("the backup store has no snapshot of {names}, so the restore used an older \
+                     backup and replayed the later writes from the continuous backup")
             }),
             ..restore
         },

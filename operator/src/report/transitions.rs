@@ -64,8 +64,8 @@ fn expired_approval_transition(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {
-    let message = "the outage is over, so the operator now ignores the quorum recovery approval; \
-         you can remove that annotation";
+    let message = "the outage is over, so the operator now ignores the annotation \
+         etcd.etcd.io/recover-quorum. You can remove that annotation";
     (after.unused_approvals > before.unused_approvals)
         .then(|| Transition::new(false, "ApprovalUnused", message))
 }

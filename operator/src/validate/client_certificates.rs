@@ -28,9 +28,9 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !template_requires_certificates(set)) => return,
-        None => "the change to spec.tls could lock out EtcdUsers, and the operator has not read \
-             the EtcdUsers yet. If this persists, install the CRDs and the ClusterRole of this \
-             release"
+        None => "the change to spec.tls is on hold: it could lock out EtcdUsers, and the operator \
+             has not read the EtcdUsers yet. If this message persists, install the CRDs and the \
+             ClusterRole of this release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();

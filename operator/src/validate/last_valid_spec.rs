@@ -77,7 +77,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     }
     let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
-        true => ". That spec has no backup encryption, so backups are suspended",
+        true => ". The new spec asks for backup encryption, which the last valid spec lacks, so \
+             backups are suspended",
         false => "",
     };
     Ok(LastValidSpec {
@@ -234,8 +235,8 @@ fn pruned_fields_message(lost: &[String]) -> String {
         ""
     };
     format!(
-        "an older CRD pruned {} from the spec. The cluster keeps the previous settings. With the \
-         current CRD installed, add the pruned fields to the spec again{off}",
+        "an older CRD pruned {} from the spec. The cluster keeps the previous settings. Install \
+         the current CRD, then add the pruned fields to the spec again{off}",
         fields.join(" and ")
     )
 }

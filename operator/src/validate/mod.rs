@@ -79,7 +79,7 @@ pub enum InvalidSpec {
         heartbeat: i64,
     },
     /// The pod template sets a reserved label or annotation.
-    #[error("spec.podTemplate.metadata has {key}, which is reserved: choose another key")]
+    #[error("spec.podTemplate.metadata has the key {key}, which is reserved: choose another key")]
     ReservedKey { key: String },
     /// An entry of `spec.tls.dnsNames` is neither a DNS name nor an IP address.
     #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]

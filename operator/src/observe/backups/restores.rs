@@ -198,8 +198,9 @@ fn parse_restore_annotation<'a>(
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. To restore an \
-             EtcdBackup in place, write {cluster}/NAME. For point-in-time recovery, write \
-             {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or {cluster}/@latest"
+             EtcdBackup in place, write {cluster}/NAME. For point-in-time recovery, give a \
+             revision or a time, as in {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or \
+             {cluster}/@latest"
         ))),
     }
 }
@@ -481,7 +482,7 @@ impl RestoreResolver<'_> {
         let backup = found.ok_or_else(|| {
             let hint = missing_prefix_hint(name).filter(|_| self.cluster.is_bootstrapped());
             let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
-            format!("there is no EtcdBackup named {name} in {namespace}{hint}")
+            format!("there is no EtcdBackup named {name} in namespace {namespace}{hint}")
         })?;
         let spec = backup.spec;
         let status = backup.status.unwrap_or_default();

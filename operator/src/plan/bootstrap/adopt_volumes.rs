@@ -28,7 +28,7 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
     if let Some((ordinal, _)) = doomed {
         let claim = identity.pvc_name(*ordinal);
-        return Some(format!("{claim} is about to be deleted together with the earlier cluster"));
+        return Some(format!("PVC {claim} is about to be deleted together with the earlier cluster"));
     }
     let annotated = observed.left.values().filter(|it| it.data_of.is_some()).count();
     for (ordinal, claim) in &observed.left {
@@ -37,20 +37,21 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             // A new member's PVC is annotated only once the member answers. A majority has every acknowledged write.
             None if annotated > observed.left.len() / 2 => {
                 return Some(format!(
-                    "{name} does not record which member's data it holds, probably because that \
-                     member had just joined. If no other PVC of the earlier cluster is missing, \
-                     delete {name}; the operator then replaces the member"
+                    "PVC {name} does not record which member's data it holds, probably because \
+                     that member had just joined. If no other PVC of the earlier cluster is \
+                     missing, delete {name}; the operator then replaces the member"
                 ));
             }
             None => {
                 return Some(format!(
-                    "{name} does not record which member's data it holds: {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} does not record which member's data it holds. Instead of adopting \
+                     the PVC, {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "{name} is a copy of the original PVC, and copies taken at different times \
-                     may be inconsistent: {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} is a copy of the original PVC, and copies taken at different times \
+                     may be inconsistent. Instead of adopting the PVC, {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
@@ -64,9 +65,9 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     check_version_compatible(desired, observed)
 }
 
-const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. In \
-     spec.bootstrap.restore, set store to the PVC, and file to member/snap/db under the data \
-     directory";
+const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. Set \
+     spec.bootstrap.restore.store to the PVC, and spec.bootstrap.restore.file to the path of \
+     member/snap/db on that PVC";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.

@@ -24,7 +24,9 @@ const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
 /// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether
 /// the leader can reach a new learner, and any voter may become the leader, so every voter's metrics are required.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at the member's client URL, but needs the metrics to promote a learner safely. Serve that URL without --listen-client-http-urls";
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at the \
+     member's client URL, but needs the metrics to promote a learner safely. Run the member \
+     without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
@@ -82,9 +84,9 @@ fn member_join_blocker(
     if let Some(ordinal) = identity.ordinal_of_member(&member.peer_urls) {
         let ours = identity.member_name(ordinal);
         return Some(format!(
-            "has the peer URL that {ours} needs. If the member is left over from an earlier \
-             EtcdCluster with this name, run {leave}; otherwise give this EtcdCluster another \
-             name"
+            "has the peer URL that the new member {ours} needs. If the existing member is left \
+             over from an earlier EtcdCluster with this name, run {leave}; otherwise give this \
+             EtcdCluster another name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
@@ -143,7 +145,8 @@ fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
     let target = desired.version;
     let differs = runs.is_later_minor_than(target) || target.is_later_minor_than(runs);
     differs.then(|| {
-        format!("runs etcd {runs}. Set spec.version to a release of {}.{}", runs.major, runs.minor)
+        format!("runs etcd {runs}, and new members must run the same minor version. Set \
+             spec.version to a release of {}.{}", runs.major, runs.minor)
     })
 }
 
@@ -161,8 +164,8 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     let details = || host.says.values().flatten();
     let is_explicit = desired.options.quota_backend_bytes.is_some();
     if !is_explicit && details().any(|it| it.quota.is_none()) {
-        let why = "its members do not report their backend quota: set spec.options.quotaBackendBytes \
-             to the value that they use";
+        let why = "the existing members do not report their backend quota: set \
+             spec.options.quotaBackendBytes to the value that they use";
         return Some(why.to_owned());
     }
     let quota = details().filter_map(|it| it.quota).max().unwrap_or_default();
@@ -170,8 +173,8 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     let (needed, ours) = (quota.max(size), desired.options.effective_quota_bytes());
     if ours < needed {
         return Some(format!(
-            "its database can grow to {} MiB, but the new members' quota is {} MiB: set \
-             spec.options.quotaBackendBytes to {needed}",
+            "the existing cluster's database can grow to {} MiB, but the new members' quota is {} \
+             MiB: set spec.options.quotaBackendBytes to {needed}",
             needed >> 20,
             ours >> 20
         ));
@@ -180,7 +183,8 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     (room < 2 * i128::from(size)).then(|| {
         let mebibytes = (required_volume_bytes(size) >> 20) + 1;
         format!(
-            "its database takes {} MiB: set spec.storage.size to {mebibytes}Mi or more",
+            "the existing database takes {} MiB, too much for the new members' volumes: set \
+             spec.storage.size to {mebibytes}Mi or more",
             size >> 20
         )
     })

@@ -15,22 +15,22 @@ pub(super) fn client_access_problem(
     let has_certificates = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
     let is_plaintext = endpoints.iter().any(|url| !url.trim().starts_with("https://"));
     let why = if host.authenticates && !host.access.is_root {
-        "authentication is enabled there, and the operator has no credentials with the root role. \
-         Set spec.bootstrap.join.secretRef to a Secret with the username and password, or the \
-         client certificate, of such a user. Alternatively, run `etcdctl auth disable`"
+        "authentication is enabled in that cluster, and the operator has no credentials with the \
+         root role. Set spec.bootstrap.join.secretRef to a Secret with a root user's username and \
+         password, or client certificate. Alternatively, run `etcdctl auth disable`"
     } else if host.authenticates && !has_certificates {
-        "authentication is enabled there, and the operator logs in to the new members with a \
-         certificate: set spec.tls.clientCertificates to true"
+        "authentication is enabled in that cluster, so the operator needs a client certificate to \
+         log in to the new members: set spec.tls.clientCertificates to true"
     } else if host.access.issues_jwt == Some(true) && !issues_jwt(desired) {
         // A member with simple tokens would also register each login there as a token that anyone can guess.
-        "its members issue JWTs, which the new members would reject: copy their --auth-token to \
-         spec.options.flags, and mount the same key in the new members"
+        "the existing members issue JWTs, which the new members would reject. Copy the existing \
+         --auth-token flag to spec.options.flags, and mount the same key in the new members"
     } else if host.access.issues_jwt == Some(false) && issues_jwt(desired) {
-        "its members issue simple tokens, which the new members would reject: remove auth-token \
-         from spec.options.flags until the external members have left"
+        "the existing members issue simple tokens, which the new members would reject: remove \
+         auth-token from spec.options.flags until the external members have left"
     } else if is_plaintext && !desired.allows_plaintext() {
-        "its clients connect without TLS, which the new members would reject: set spec.tls.mode to \
-         Preferred until all clients use TLS"
+        "the existing cluster's clients connect without TLS, which the new members would reject: \
+         set spec.tls.mode to Preferred until all clients use TLS"
     } else {
         return None;
     };
@@ -55,8 +55,9 @@ pub(super) fn peer_access_problem(
     match urls.find(|url| url.starts_with("https://") != identity.secure_peers) {
         Some(url) if identity.secure_peers => {
             return Some(format!(
-                "has a peer URL without TLS ({url}), but the join Secret has peer-ca.crt. Remove \
-                 peer-ca.crt and peer-ca.key from it, or switch all members' peer URLs to TLS"
+                "has a peer URL without TLS ({url}), but the Secret in \
+                 spec.bootstrap.join.secretRef has peer-ca.crt. Remove peer-ca.crt and peer-ca.key \
+                 from that Secret, or switch all members' peer URLs to TLS"
             ));
         }
         Some(url) => {
@@ -71,18 +72,19 @@ pub(super) fn peer_access_problem(
     let url = member.peer_urls.join(", ");
     Some(match host.access.peer_problems.get(&member.id)? {
         PeerTlsProblem::Untrusted(why) => format!(
-            "presents a certificate at {url} that the new members would reject ({why}). Put its CA \
-             into peer-ca.crt of the join Secret, and check that it is valid for that host"
+            "presents a certificate at {url} that the new members would reject ({why}). Put the \
+             certificate's CA into peer-ca.crt of the Secret in spec.bootstrap.join.secretRef, and \
+             check that the certificate is valid for that host"
         ),
         PeerTlsProblem::Rejected if host.access.has_peer_ca_key => format!(
-            "rejects a peer certificate signed with peer-ca.key at {url}. Give the join Secret the \
-             CA from the member's --peer-trusted-ca-file, and run the member without \
-             --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
+            "rejects a peer certificate signed with peer-ca.key at {url}. Put the CA from the \
+             member's --peer-trusted-ca-file into the Secret in spec.bootstrap.join.secretRef, and \
+             run the member without --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
             "rejects the new members' peer certificate at {url}. Either add peer-ca.key to the \
-             join Secret, or append peer.crt of Secret {} to every member's \
-             --peer-trusted-ca-file and restart the members one at a time",
+             Secret in spec.bootstrap.join.secretRef, or append peer.crt of Secret {} to every \
+             member's --peer-trusted-ca-file and restart the members one at a time",
             identity.ca_secret_name()
         ),
         PeerTlsProblem::Unreachable(why) => format!(

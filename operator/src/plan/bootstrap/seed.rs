@@ -72,10 +72,10 @@ impl fmt::Display for SeedStep {
                 "create the PVCs of {} initial members, and seed pods to initialize them",
                 cluster.members
             ),
-            Self::Resync { ordinal } => write!(f, "trigger a resync of seed pod {ordinal}"),
+            Self::Resync { ordinal } => write!(f, "make the kubelet retry the pod that initializes the volume of member {ordinal}"),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
             Self::Record { .. } => f.write_str("record the cluster ID and the initial members"),
-            Self::Delete { pods, .. } => write!(f, "delete {} seed pods", pods.len()),
+            Self::Delete { pods, .. } => write!(f, "delete {} seed pods (the pods that initialize the volumes)", pods.len()),
         }
     }
 }
@@ -87,7 +87,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     let cluster = InitialCluster::new(desired, annotations, limit);
     let first = SeedPlanner { desired, observed, cluster, now };
     let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
-    let progress = format!("{seeded} of {wanted} volumes are seeded");
+    let progress = format!("{seeded} of {wanted} volumes are initialized");
     let trouble = Some(match first.first_seeding_problem() {
         Some(trouble) => format!("{trouble}; {progress}"),
         None => progress,
@@ -224,12 +224,13 @@ impl SeedPlanner<'_> {
         let (pod, name) =
             (&self.observed.seeds.get(&ordinal)?.pod, seed_pod_name(identity, ordinal));
         if pod.terminating {
-            return Some(format!("{name} is being deleted"));
+            return Some(format!("pod {name} is being deleted"));
         }
         let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
             Some(class) if may_be_wrong_class(class, wanted, why) => format!(
-                "{name}: {why}; PVC {claim_name} has the StorageClass {class}: if that class is wrong, delete the PVC"
+                "{name}: {why}. PVC {claim_name} has the StorageClass {class}, which differs from \
+                 the spec. If that class is wrong, delete the PVC"
             ),
             _ => {
                 let why = format!("{name}: {why}");

@@ -173,7 +173,8 @@ fn required_restart_reason(
 ) -> Option<&'static str> {
     if lost_ca::trusts_only_lost_cas(observed, pod) {
         return Some(
-            "it trusts only a CA whose private key was lost, so no replacement can connect to it",
+            "the member trusts only a CA whose private key was lost, so no replacement member can \
+             connect to it",
         );
     }
     let keeps_exiting = !pod.running

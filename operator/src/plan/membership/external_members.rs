@@ -69,7 +69,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let reason = cluster.unhealthy_reason(voter.id);
-        let why = format!("{reason}; the removal of {name} waits for this member to be healthy");
+        let why = format!("{reason}. The removal of external member {name} waits until all managed \
+             voters are healthy");
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
@@ -160,7 +161,7 @@ pub(in crate::plan) fn partition_advice(
     let message = format!(
         "the external members ({names}) may be serving without this operator's members. Restore \
          the network connection between the two groups. Only if the external members will never \
-         start again, confirm their permanent loss first: {command}"
+         start again, confirm their permanent loss: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

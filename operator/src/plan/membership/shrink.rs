@@ -89,7 +89,7 @@ fn choose_member_to_remove<'a>(
     Err(Waiting::VoterUnhealthy {
         member: cluster.desired.identity.member_name(silent.0),
         why: format!(
-            "{}; if it stays down, it will be removed instead of a healthy member",
+            "{}. If this member stays down, the scale-down removes it instead of a healthy member",
             cluster.unhealthy_reason(silent.1.id)
         ),
     })

@@ -80,6 +80,7 @@ fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
     let id = voters.find(|id| observed.report_by_id(*id).is_none() && is_down(*id))?;
     let (why, advice) =
         (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
-    let why = format!("{why}; etcd rejects new members until this voter is back; {advice}");
+    let why = format!("{why}. Bring this voter back, because etcd rejects new members while it is \
+         down. Or, {advice}");
     Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

@@ -198,7 +198,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
 fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
-        format!("this cluster's turn comes in the rollout of the new operator release: {ahead}")
+        format!("the rollout of the new operator release reaches this cluster ({ahead})")
     });
     ahead.or_else(|| external_members::version_change_blocker(cluster))
 }
@@ -252,7 +252,8 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
 pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<String> {
     let backup = observed.backups.as_ref()?.before_upgrade.as_ref()?;
     Some(format!(
-        "EtcdBackup {backup} is complete; if the backup has failed, delete it to start another one"
+        "EtcdBackup {backup} is complete. If the backup has failed, delete the EtcdBackup, and the \
+         operator starts another one"
     ))
 }
 
@@ -263,7 +264,7 @@ fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let reports = cluster.observed.reports.values().flatten();
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
     let leaves = cluster.desired.version.is_later_minor_than(runs);
-    leaves.then(|| format!("Kubernetes lets the operator {what} ({why})"))
+    leaves.then(|| format!("Kubernetes lets the operator {what} (the request was rejected: {why})"))
 }
 
 /// Checks that every voter is healthy, ready and caught up, as required before restarting or defragmenting a healthy
@@ -271,7 +272,7 @@ fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
 pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
     if let Some(id) = cluster.gate.unhealthy_voters().next() {
         let (name, why) = (cluster.member_name(id), cluster.unhealthy_reason(id));
-        return Some(format!("{name} is healthy ({why})"));
+        return Some(format!("{name} is healthy (currently: {why})"));
     }
     let observed = cluster.observed;
     let leader = observed.leader().and_then(|id| observed.report_by_id(id))?;

@@ -25,9 +25,9 @@ use crate::{
 const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
-pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so deleting its pod \
-     deletes its data: do not delete the pod yet. First save the data with `etcdctl snapshot \
-     save`. If that gets no answer, copy `member/snap/db` out of the data directory";
+pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
+     pod yet, or the member's data is lost. First save the data with `etcdctl snapshot save`. If \
+     that command gets no answer, copy `member/snap/db` out of the data directory";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -85,7 +85,8 @@ pub(in crate::plan) fn deleted_claim_advice(
         return Advice { message, ..Advice::default() };
     };
     let message = format!(
-        "its PVC was deleted, so it cannot be restarted. The backup store has all of its writes: restore revision {stored} with {}{}",
+        "its PVC was deleted, so the member cannot be restarted. The backup store has all of the \
+         member's writes, so restore revision {stored} with {}{}",
         restore.kubectl_command(&desired.identity),
         external_members_warning(&desired.identity, observed)
     );
@@ -127,7 +128,8 @@ fn prepend_remove_externals_advice(
     if let Some((names, removal)) = external_removal::voter_removal_approval(identity, observed) {
         let command = removal.kubectl_command(identity);
         advice.message = format!(
-            "first confirm the permanent loss of {names}: {command}. Then: {}",
+            "first confirm the permanent loss of the external members ({names}) with {command}. \
+             Then: {}",
             advice.message
         );
         advice.approvals.insert(0, removal);
@@ -143,9 +145,9 @@ pub(super) fn locked_voter_advice(observed: &Observed) -> Option<Advice> {
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back, save its data directory, stop \
-         the external members permanently, and delete any Service that routes their client URLs to \
-         this cluster; this status condition then shows the next command",
+         log in to it. If the other voters cannot be brought back, save that member's data \
+         directory, stop the external members permanently, and delete any Service that routes \
+         their client URLs to this cluster. This status condition then shows the next command",
         voter.name
     );
     Some(Advice { message, ..Advice::default() })
@@ -162,7 +164,7 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
     let stop =
-        "stop the external members permanently; this status condition then shows the next command";
+        "stop the external members permanently. This status condition then shows the next command";
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest.raft_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
@@ -177,9 +179,10 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
         backed_up_revision(observed).map(|it| format!(" (the backup store has revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
-        "an external member has the newest data, and the operator cannot restart it. If the other voters cannot be brought back, \
-         run `etcdctl snapshot save --endpoints={url} etcd.db`, and create an EtcdCluster of another name from that file \
-         (spec.bootstrap.restore.file). To use this cluster's volumes or backups instead{stored}, {stop}"
+        "an external member has the newest data, and the operator cannot restart it. If the other \
+         voters cannot be brought back, run `etcdctl snapshot save --endpoints={url} etcd.db`, and \
+         create an EtcdCluster with another name from that file (spec.bootstrap.restore.file). To \
+         use this cluster's volumes or backups instead{stored}, {stop}"
     ))
 }
 
@@ -194,7 +197,7 @@ fn unresponsive_voter_advice(
     let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
     let (mut steps, mut approvals) = (Vec::new(), Vec::new());
     if let Some((member, _)) = silent {
-        steps.push(format!("{member} still has its volume: bring back its node"));
+        steps.push(format!("{member} still has its volume, so bring back its node"));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
     let external = external_removal::voter_removal_approval(identity, observed);
@@ -236,9 +239,10 @@ fn learner_restore_advice(
     let (claim, directory) = (identity.pvc_name(learner.ordinal), data_dir(learner.id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
     format!(
-        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought back, run `kubectl scale \
-         etcdcluster {name} -n {namespace} --replicas 0`, and create an EtcdCluster of another name with `bootstrap: \
-         {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
+        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought \
+         back, run `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`, and create an \
+         EtcdCluster that has another name and `bootstrap: {{restore: {{store: {{volume: \
+         {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
     )
 }
 
@@ -268,7 +272,8 @@ fn advice_without_survivor(
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
-                "no voter with data answers. Bring one back, or {from_store}. As an alternative with no newer data, {steps}"
+                "no voter with data answers. Bring one back, or {from_store}. There is an \
+                 alternative, which recovers no newer data: {steps}"
             )
         }
         Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
@@ -313,7 +318,7 @@ fn advice_with_survivor(
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_archived_revision_known(observed) => {
-            " (the continuous backup may have more: its pod does not answer)".to_owned()
+            " (the continuous backup may have more recent data, but its pod does not answer)".to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
             format!(" (it has the same revision as the backup store, {stored})")
@@ -328,8 +333,8 @@ fn advice_with_survivor(
         (_, None) => String::new(),
     };
     let message = format!(
-        "{start}, recover from {member} alone{compared}. Writes that only the others had will be \
-         lost. To recover, run {recover}"
+        "{start}, recover from {member} alone{compared}. Writes that only the other members had \
+         will be lost. To recover, run {recover}"
     );
     Advice { message, approvals: vec![recovery] }
 }
@@ -389,7 +394,8 @@ pub(in crate::plan) fn outage_restore_request(
 fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch
-        .map(|given| format!("the annotation value {given:?} does not match this quorum loss; "));
+        .map(|given| format!("the annotation value {given:?} for etcd.etcd.io/recover-quorum does \
+             not match this quorum loss and is ignored; "));
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
         format!("stop the clients, because {first} accepts writes that will be lost; ")
@@ -405,5 +411,6 @@ fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> 
     if names.is_empty() {
         return String::new();
     }
-    format!("; before that, make sure that {} never start again", names.join(", "))
+    format!(". Before you run that command, make sure that the external members ({}) never start \
+         again", names.join(", "))
 }

@@ -202,7 +202,7 @@ fn restore_blocked_reason(
 }
 
 const STOP_WRITES_HINT: &str =
-    "; stop all writes: anything written after the snapshot is taken will be lost";
+    ". Stop all writes now, because anything written after that backup's snapshot will be lost";
 
 pub(in crate::plan) fn pending_restore_wait_reason(
     desired: &Desired,
@@ -234,7 +234,8 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
-                true => "; to skip this backup, append /anyway to the annotation's value",
+                true => "; to skip this backup, append /anyway to the value of the annotation \
+                     etcd.etcd.io/restore",
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(" ({message}){advice}"));

@@ -57,7 +57,7 @@ pub(crate) fn rejection_message(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
-            "the request refers to an outage that is over".to_owned()
+            "the request was valid only during an outage that is over".to_owned()
         }
         _ if serves => {
             reject_if_target_in_future(observed, now).or_else(|| expiry_reason(recorded?, now))?
@@ -106,7 +106,8 @@ fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<Str
                 && reason != Some(BackupWaitReason::RestoreSourceUnusable);
             let is_future = revision > database.revision && !may_be_stored;
             is_future
-                .then(|| format!("the cluster had only reached revision {}", database.revision))
+                .then(|| format!("the target revision did not exist yet, as the cluster had only \
+                     reached revision {}", database.revision))
         }
     }
 }
@@ -118,8 +119,8 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
-        return Some(format!("it was blocked for {minutes} minutes ({why})"));
+        return Some(format!("the restore was blocked for {minutes} minutes ({why})"));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT)
-        .then(|| format!("it did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))
+        .then(|| format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))
 }

@@ -7,7 +7,7 @@ pub(in crate::plan) fn downgrade_target(observed: &Observed) -> Option<EtcdVersi
 }
 
 pub(in crate::plan) fn describe_downgrade_wait(to: EtcdVersion) -> String {
-    format!("every database has the format of {}.{}", to.major, to.minor)
+    format!("every member's database has the storage format of etcd {}.{}", to.major, to.minor)
 }
 
 /// Returns the storage version of the first member database that is too new for etcd `version` to open, if any.
