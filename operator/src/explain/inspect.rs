@@ -47,7 +47,7 @@ pub async fn explain(
     explain_boxed(backend, domain, namespace, name).await
 }
 
-/// Erases the future's type, so that observation is compiled here once, and not again in each calling crate.
+/// Boxes the future of [`explain`], so that its code is compiled once here and not in each calling crate.
 #[inline(never)]
 fn explain_boxed<'a>(
     backend: &'a Backend,

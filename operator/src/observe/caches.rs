@@ -272,8 +272,8 @@ impl ObjectCaches {
     }
 }
 
-/// Returns `live`, completed from the API server if needed. A bootstrapped cluster should have a StatefulSet and a
-/// ConfigMap. If the cached objects in `live` include neither, both are read from the API server.
+/// Returns the cached objects `live`. If they include neither the StatefulSet nor the ConfigMap, which a bootstrapped
+/// cluster should have, first reads both from the API server.
 pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,

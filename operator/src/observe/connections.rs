@@ -90,13 +90,13 @@ impl ConnectionPool {
         &self.external
     }
 
-    /// Returns the timeout for the status of an external member, which may have to follow a login.
+    /// Returns the timeout for a status request to an external member, including time to log in if there is a password.
     pub(super) fn external_status_timeout(&self) -> Duration {
         if self.external.login.is_some() { STATUS_TIMEOUT + LOGIN_TIMEOUT } else { STATUS_TIMEOUT }
     }
 
-    /// Returns the TLS clients to try for an external member at `host`, each with whether it is from the join Secret.
-    /// Members that the user has added have a copy of this cluster's certificate, or their own from this cluster's CA.
+    /// Returns the TLS clients to try for an external member at `host`: the join Secret's (marked `true`), then the
+    /// cluster's own. A manually added member uses this cluster's certificate, or another one from this cluster's CA.
     pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
         let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
         let joined = for_host(&self.external.tls).map(|it| (it, true));
@@ -180,7 +180,7 @@ impl ConnectionPool {
         }
     }
 
-    /// Like [`Self::connect_to_url`], but also returns the outcome of the login, which is `Admitted` if none was due.
+    /// Like [`Self::connect_to_url`], but also returns the outcome of the etcd login (`Admitted` if none was needed).
     pub(super) async fn connect_and_log_in(
         &self,
         dial: &dyn Dial,
@@ -213,8 +213,8 @@ impl ConnectionPool {
         Ok((client, outcome))
     }
 
-    /// Whether the member at `url`, to which the pool is connected, issues JWTs. `None` if there is no password that may
-    /// be sent to it.
+    /// Whether a login at the already connected `url` returns a JWT rather than a simple token. `None` if the operator
+    /// has no password that it may send to that member.
     pub(super) async fn issues_jwt(&self, url: &str) -> Result<Option<bool>, EtcdCallError> {
         let (Some(client), Some(login)) = (self.client_for_login(url), &self.external.login) else {
             return Ok(None);

@@ -36,7 +36,7 @@ pub struct ExternalMembers {
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
-    /// Client URLs at which a member runs but has not admitted the operator. No login succeeds without quorum.
+    /// Client URLs of running members at which the operator's login failed. Every login fails without quorum.
     pub locked: BTreeSet<String>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
@@ -81,7 +81,7 @@ pub struct JoinTargetMember {
     pub serves_metrics: bool,
 }
 
-/// The end of a `remove-members` annotation that waives the backup before the removal.
+/// Suffix of the `remove-members` annotation that skips the backup before external members are removed.
 pub(crate) const WITHOUT_BACKUP_SUFFIX: &str = "/anyway";
 
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.

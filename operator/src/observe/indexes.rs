@@ -52,8 +52,8 @@ impl ClusterIndexes {
     }
 }
 
-/// Accepts the oldest users. A user that already has access always keeps it, also in a cluster that had more users
-/// before the operator had a limit.
+/// Splits a cluster's EtcdUsers into the oldest ones, up to the limit, and the rest. A user that already has access
+/// keeps it even beyond the limit, because earlier operator releases had no limit.
 fn apply_user_limit(mut users: Vec<Arc<EtcdUser>>, cluster: &str) -> ClusterUsers {
     if users.len() <= MAX_USERS_PER_CLUSTER {
         return ClusterUsers { accepted: users, over_limit: Vec::new() };

@@ -26,9 +26,9 @@ use crate::{
 pub struct JoinTargetAccess {
     /// Whether authentication is enabled and the operator's credentials have the `root` role.
     pub is_root: bool,
-    /// Whether a login there returns a JWT instead of a simple token. `None` if the operator has no password.
+    /// Whether the target cluster issues JWTs instead of simple tokens. `None` if the operator has no password.
     pub issues_jwt: Option<bool>,
-    /// The etcd users that an operator created there for EtcdUsers.
+    /// The etcd users in the target cluster that an operator created for EtcdUser objects.
     pub managed_users: Vec<String>,
     /// Whether the join Secret has `peer-ca.key`.
     pub has_peer_ca_key: bool,
@@ -80,8 +80,8 @@ pub(super) async fn check_access(
     Ok(access)
 }
 
-/// Returns the endpoint that has listed etcd's roles, and those roles. Returns `None` if etcd denies that, as it does to
-/// every user without the `root` role.
+/// Lists etcd's roles, and returns them with the endpoint that answered. Returns `None` if etcd denies the request,
+/// which means that the operator's credentials lack the `root` role.
 async fn list_roles_as_root(
     endpoints: &[String],
     dial: &dyn Dial,
@@ -148,7 +148,7 @@ fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
     }
 }
 
-/// Clears the record of the joined cluster's authentication from `observed` if the user has disabled authentication.
+/// Clears `status.join.authentication` in `observed` if the user has disabled etcd authentication since the join.
 pub(super) async fn forget_disabled_authentication(
     observed: &mut Observed,
     dial: &dyn Dial,

@@ -123,8 +123,8 @@ struct JoinCheck<'a> {
 }
 
 impl JoinCheck<'_> {
-    /// Checks the endpoints before they are dialled. Credentials are not sent to the Service of an EtcdCluster that has
-    /// not consented, because the answer would tell the user whether they are valid.
+    /// Checks, before connecting, that the join endpoints are permitted. The operator must not send credentials to an
+    /// EtcdCluster that has not approved the join, because the response would reveal whether they are valid.
     async fn check_endpoints(&self, connections: &ConnectionPool) -> Result<(), JoinDenied> {
         if let Some(endpoint) = self.endpoints.iter().find(|url| !self.is_url_allowed(url)) {
             let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
@@ -192,7 +192,7 @@ impl JoinCheck<'_> {
         Err(JoinDenied::NoConsent { target, joiner })
     }
 
-    /// Whether `url` is within the operator's limit on join targets, if it has one.
+    /// Whether `url` may be joined under the flag `--allowed-join-targets`. Always true if the flag is not set.
     fn is_url_allowed(&self, url: &str) -> bool {
         let is_allowed = |host: String| {
             self.without_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))

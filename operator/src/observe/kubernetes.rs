@@ -44,7 +44,7 @@ pub(crate) struct KubernetesObserver<'a> {
     pub(crate) has_image: bool,
     /// How long a learner may take to catch up. After that, the planner removes it unless it is making progress.
     pub(crate) learner_timeout: SignedDuration,
-    /// Takes `KIND NAME` and returns whether the operator just wrote that object, which the caches may still lack.
+    /// Returns whether the operator just wrote an object (given as `KIND NAME`), so that the caches may not show it.
     pub(crate) is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 

@@ -140,7 +140,7 @@ pub struct Observed {
     pub membership: Membership,
     /// External members, which this operator does not run.
     pub others: ExternalMembers,
-    /// Why the cluster may not add its first member to the external cluster that its status records.
+    /// Why this EtcdCluster is not permitted to add its first member to the existing etcd cluster that it is joining.
     pub join_denied: Option<String>,
     /// Objects that have a name the cluster needs but belong to another owner.
     pub strangers: Vec<UnownedObject>,
@@ -240,7 +240,7 @@ pub struct PodView {
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
-    /// The value of the serving label, which is `false` during a drain. Pods from earlier releases have none.
+    /// The pod's serving label: `false` while it is taken out of the client Service. Earlier releases set no label.
     pub serving_label: Option<bool>,
 }
 
@@ -294,7 +294,7 @@ pub struct ClaimView {
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// The directory on this volume with the old data that an in-place restore replaces. Set only if that is backed up.
+    /// The old data directory that an in-place restore replaces. Set only if its data has been backed up.
     pub backed_up: Option<String>,
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
@@ -351,7 +351,7 @@ pub struct StatefulSetView {
     pub rendering: u32,
     /// Whether the restart annotation is in the pod template. If so, every pod inherits it and it triggers no restart.
     pub asks_for_restarts: bool,
-    /// Whether the pod template has the serving label, which a drain depends on.
+    /// Whether the pod template has the label with which the operator takes a pod out of the client Service.
     pub has_serving_label: bool,
     /// The volume claim template.
     pub claim_template: Option<ClaimView>,

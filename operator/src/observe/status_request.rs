@@ -41,7 +41,7 @@ impl StatusError {
         }
     }
 
-    /// Whether the member has answered, but has not admitted the operator.
+    /// Whether the member is reachable, but the operator could not log in to it.
     pub(super) fn is_login_failure(&self) -> bool {
         matches!(self, Self::LoginRequired | Self::LoginRejected | Self::LoginTimedOut)
     }

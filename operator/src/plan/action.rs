@@ -53,7 +53,7 @@ pub enum Action {
         uid: String,
         why: RestartReason,
     },
-    /// Patch the image of a pod that is not running. The pod is not recreated, as only it keeps its deleted PVC alive.
+    /// Patch the image of a stopped pod in place. Its PVC is terminating, so recreating the pod would lose the data.
     UpdateImage {
         ordinal: u32,
         uid: String,

@@ -35,7 +35,7 @@ impl Action {
 }
 
 impl Plan {
-    /// Returns the members that were drained for an action that is no longer planned, and must serve clients again.
+    /// Returns the members to put back into the client Service, because their restart or removal is no longer planned.
     #[must_use]
     pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
         let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));
@@ -51,8 +51,8 @@ impl Plan {
     }
 }
 
-/// Whether the client Service must select pods by their serving label. It does so only during a drain, and only if
-/// every present and future pod has the label, so that no other pod drops out of the Service.
+/// Whether the client Service's selector must include the serving label, to take one pod out of the Service. Requires
+/// that all pods and the pod template have the label, because any pod without it would drop out too.
 pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
     let pods = || observed.pods.values();
     template_has_serving_label(observed)

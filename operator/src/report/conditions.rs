@@ -167,8 +167,8 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     new_condition(READY, holds, &format!("{phase:?}"), message)
 }
 
-/// Returns the message for `Ready` where the phase alone would mislead: a restore has the phase `Creating`, and a paused
-/// cluster has the phase of a change that is not being made.
+/// Returns a more precise `Ready` message for a cluster that is paused or being restored. The phase alone would
+/// mislead: it is `Creating` during a restore, and can be `Scaling` while a paused cluster does nothing.
 fn paused_or_restoring_message(
     desired: &Desired,
     observed: &Observed,

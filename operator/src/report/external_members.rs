@@ -23,7 +23,7 @@ pub(super) fn cluster_being_joined<'a>(
     observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
 }
 
-/// Computes `status.join`. `joined` is the cluster whose join this status write records, if any.
+/// Computes `status.join`. `joined` is the target cluster, and is set only in the reconcile that starts the join.
 pub(super) fn join_status(
     desired: &Desired,
     observed: &Observed,

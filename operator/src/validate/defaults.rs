@@ -52,7 +52,7 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
-/// Whether `claim` has another StorageClass than the spec, or is larger for another reason than a manual expansion.
+/// Whether `claim` has a different StorageClass or a larger size than the spec. A manual expansion does not count.
 fn differs_from_spec(
     claim: &PersistentVolumeClaim,
     desired: &Desired,

@@ -43,7 +43,8 @@ pub(crate) struct LastValidSpec<'a> {
 }
 
 impl LastValidSpec<'_> {
-    /// Copies two values into `desired`: why the current spec is not in use, and the last valid spec to annotate.
+    /// Records in `desired` why the current spec is not in use, and the last valid spec for the StatefulSet's
+    /// annotation.
     pub(super) fn add_fallback_details(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
@@ -113,7 +114,7 @@ pub(super) fn check_newer_validation_rules(
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
 }
 
-/// Returns every error, not a bounded list, so that a new error cannot hide behind known ones.
+/// Returns all violations of the newer validation rules. A truncated list could hide a new error behind known ones.
 fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::never_open_window_warnings);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
@@ -173,8 +174,8 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
-/// Prepares a cluster that has no valid spec for backups, which must stay possible if its StatefulSet is lost. Backup
-/// pods inherit nothing from a rejected pod template. The errors in `refused` keep them from using a rejected store.
+/// Strips invalid settings, so that backups still work if the last valid spec was lost with the StatefulSet. Backup
+/// pods ignore an invalid pod template, and the errors in `refused` keep them from using an invalid store.
 fn without_rejected_settings(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
     for error in newer_validation_errors(&cluster.spec) {

@@ -49,7 +49,7 @@ struct LatestBackupsState {
     listed: BTreeSet<NamespacedName>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<NamespacedName, (String, Timestamp)>,
-    /// Per cluster, when the log archiver asked for a full backup: the node's timestamp, and that corrected for skew.
+    /// When each cluster's log archiver asked for a full backup: by the node's clock, and corrected for clock skew.
     requests: BTreeMap<NamespacedName, (Timestamp, Timestamp)>,
 }
 
@@ -195,11 +195,11 @@ pub struct LatestBackup {
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
-    /// Whether each backup that precedes a removal of external members is complete, by name.
+    /// The backups taken before external members are removed. Maps each name to whether that backup is complete.
     pub before_removal: BTreeMap<String, bool>,
     /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,
-    /// Creation times of the consecutive backups that the log archiver has requested since any other backup completed.
+    /// Creation times of the backups that the log archiver requested after the last complete backup of any other kind.
     pub for_log: BTreeSet<Timestamp>,
     /// Creation time of the latest complete backup, not counting backups that the log archiver requested.
     pub last_other: Option<Timestamp>,

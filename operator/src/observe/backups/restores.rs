@@ -44,7 +44,7 @@ const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion = EtcdVersion { major: 3, minor:
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// A pre-restore backup counts for a restore request only if it was created at most this long before the request.
+/// A safety backup that was created up to this long before a restore request still counts as that request's backup.
 const BACKUP_BEFORE_REQUEST_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.

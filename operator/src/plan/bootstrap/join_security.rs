@@ -1,4 +1,4 @@
-//! The preconditions of a join that concern TLS and authentication. Each returns a reason that says what to write.
+//! Checks TLS and authentication before joining an existing etcd cluster. Each error tells the user what to change.
 
 use crate::{
     etcd::Member,
@@ -6,7 +6,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Returns why the operator or the existing clients would be locked out.
+/// Returns an error message if TLS or authentication settings would lock out the operator or clients in a join.
 pub(super) fn client_access_problem(
     desired: &Desired,
     endpoints: &[String],

@@ -20,7 +20,7 @@ fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> App
     approval_to_remove_ids(&cluster.desired.identity, ids)
 }
 
-/// Returns the current approval, extended to waive the backup before the removal.
+/// Returns the current `remove-members` annotation with `/anyway` appended, which skips the backup before the removal.
 pub(super) fn approval_without_backup(cluster: &Cluster<'_>) -> Approval {
     let ids = cluster.observed.others.dismissed.iter().map(|id| format!("{id:x}"));
     let mut approval = approval_to_remove_ids(&cluster.desired.identity, ids);

@@ -10,7 +10,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Whether the removal that the user has approved needs a backup at all.
+/// Whether a backup must be taken before the external members are removed.
 fn needs_backup(desired: &Desired, observed: &Observed) -> bool {
     let is_joining = observed.status.guest && desired.size > 0;
     is_joining && observed.backups.is_some() && !observed.others.skips_backup

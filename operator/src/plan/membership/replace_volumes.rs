@@ -53,8 +53,8 @@ pub(in crate::plan) fn replace_outdated_volumes(
     }
 }
 
-/// Whether one member more than `spec.size` must stay, because it lets the replacement go on. It is given up if a voter
-/// stays down, because an even number of voters tolerates no more failures than one fewer.
+/// Whether to keep the extra member (beyond `spec.size`) that was added for replacing volumes. False once a voter has
+/// been down for long, because an even number of voters adds no fault tolerance.
 pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let is_down_for_long = |(ordinal, member): (u32, &Member)| {
         let status = cluster.observed.member_status_by_id(member.id);
@@ -81,7 +81,7 @@ fn outdated_voters<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a 
     cluster.voters().filter(|(ordinal, _)| has_outdated_volume(cluster, *ordinal))
 }
 
-/// Whether a voter has an outdated PVC, and nothing that the user must resolve first prevents its replacement.
+/// Whether a voter's PVC must be replaced and nothing blocks that, such as an invalid spec or a `NOSPACE` alarm.
 fn is_replacement_needed(cluster: &Cluster<'_>) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
     outdated_voters(cluster).next().is_some()
@@ -103,9 +103,9 @@ fn remove_learner_with_withdrawn_class(cluster: &Cluster<'_>) -> Option<Action> 
     Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
 }
 
-/// Recreates the StatefulSet to change its volume claim template, unless that would lose something that only the
-/// StatefulSet records: the applied pod template, or the last valid spec. Dropping a withdrawn StorageClass starts no
-/// replacement, so it does not wait for the maintenance window.
+/// Recreates the StatefulSet to change its volume claim template. Does nothing while the StatefulSet holds the only
+/// copy of the applied pod template or of the last valid spec. Waits for the maintenance window, unless the user has
+/// only reverted a StorageClass change, which replaces no volumes.
 pub(in crate::plan) fn update_claim_template(
     cluster: &Cluster<'_>,
     now: Timestamp,

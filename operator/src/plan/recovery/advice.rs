@@ -137,8 +137,8 @@ fn prepend_remove_externals_advice(
     advice
 }
 
-/// Returns advice if an external voter runs but does not admit the operator, so that its data is unknown. A quorum
-/// recovery beside that voter could cause a split brain.
+/// Returns advice if an external voter is running but the operator cannot log in to check its data. A quorum recovery
+/// while that voter runs could cause a split brain.
 pub(super) fn locked_voter_advice(observed: &Observed) -> Option<Advice> {
     let mut voters = observed.status.members.iter().filter(|it| !it.learner);
     let voter =

@@ -113,7 +113,7 @@ pub(in crate::plan) fn plan(
     }
 }
 
-/// Returns advice if external members that report no status may still be running, which rules out a recovery.
+/// Returns advice if unresponsive external members may still be running, which makes a quorum recovery unsafe.
 fn running_externals_advice(desired: &Desired, observed: &Observed) -> Option<Advice> {
     let partition = external_members::partition_advice(&desired.identity, observed);
     partition.or_else(|| locked_voter_advice(observed))

@@ -57,10 +57,10 @@ fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
     observed.claims.values().any(|it| is_oversized(desired, it))
 }
 
-/// The share of a smaller volume's quota that the database may take, so that it can still grow.
+/// Volumes shrink only if the database uses at most this percentage of the new quota, which leaves it room to grow.
 const MAX_QUOTA_PERCENT: i128 = 80;
 
-/// Returns the size of the largest database file in bytes, if the volumes must shrink and it would not fit.
+/// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.
 pub(in crate::plan) fn oversized_database(desired: &Desired, observed: &Observed) -> Option<i64> {
     let largest = observed.reports.values().flatten().map(|it| it.db_size).max()?;
     let volume = quantity::to_whole_units(&desired.storage_size)?;
@@ -71,7 +71,7 @@ pub(in crate::plan) fn oversized_database(desired: &Desired, observed: &Observed
     (!fits && has_oversized_claim(desired, observed)).then_some(largest)
 }
 
-/// Whether new PVCs get the size in the spec although existing PVCs are larger.
+/// Whether the user has lowered `spec.storage.size` and the database fits, so that new PVCs get the smaller size.
 pub(in crate::plan) fn can_shrink(desired: &Desired, observed: &Observed) -> bool {
     has_oversized_claim(desired, observed) && oversized_database(desired, observed).is_none()
 }
@@ -102,8 +102,8 @@ pub(in crate::plan) fn has_abandoned_class(desired: &Desired, observed: &Observe
     })
 }
 
-/// Whether `claim` is an unbound PVC of a StorageClass that the user has withdrawn, and a new PVC would get another
-/// one. Such a PVC has no data, and may never be bound.
+/// Whether `claim` is unbound and has a StorageClass that neither the spec nor the volume claim template names any
+/// more. Such a PVC has no data, and may never be bound.
 pub(in crate::plan) fn is_unbound_and_superseded(
     desired: &Desired,
     observed: &Observed,

@@ -39,8 +39,8 @@ pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> b
     expandable_claims(desired, observed).any(|(_, it)| it.capacity.as_ref().is_some_and(is_small))
 }
 
-/// Returns the bound PVCs, except those that move to another StorageClass: often the old class cannot expand volumes.
-/// A full database delays that move, so it makes all PVCs expandable.
+/// Returns the bound PVCs that may be expanded. Skips PVCs that are moving to another StorageClass, as the old class
+/// often cannot expand volumes. During a `NOSPACE` alarm, which blocks that move, none is skipped.
 fn expandable_claims<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
