@@ -29,7 +29,7 @@ pub async fn observe_etcd_members(
     connections: &ConnectionPool,
 ) -> Observed {
     if observed.status.cluster_id.is_none() {
-        seeds::probe_data_dirs(&mut observed.seeds, dial).await;
+        seeds::probe_seeded_data_dirs(&mut observed.seeds, dial).await;
     }
     observed.status.guest |= external_members::is_join_flag_pruned_by_old_crd(identity, &observed);
     let (urls, expected) =

@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
-    client_certificates::{keep_client_certs_required, keep_operator_login},
+    client_certificates::{keep_client_certs_required, keep_client_certs_for_operator_login},
     defaults::apply_defaults,
     validate_without_hash,
 };
@@ -37,7 +37,7 @@ pub(crate) fn desired_state(
         (desired.version, desired.image) = (version, image);
     }
     keep_client_certs_required(&mut desired, inputs);
-    keep_operator_login(&mut desired, cluster);
+    keep_client_certs_for_operator_login(&mut desired, cluster);
     if let Some(certificates) = inputs.certificates {
         if desired.tls.is_some() && certificates.client.is_none() {
             check_can_run_without_tls(cluster, certificates)?;

@@ -21,7 +21,7 @@ use crate::{
 
 /// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
 pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
-    let Some((ordinal, member)) = next_to_replace(cluster) else { return RuleOutcome::Settled };
+    let Some((ordinal, member)) = next_voter_to_replace(cluster) else { return RuleOutcome::Settled };
     // Let a joining learner finish first.
     if cluster.has_learners() {
         return RuleOutcome::Settled;
@@ -47,7 +47,7 @@ pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> R
 }
 
 pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
-    next_to_replace(cluster).is_some()
+    next_voter_to_replace(cluster).is_some()
 }
 
 /// Whether to add a learner beyond the desired size, to replace a voter whose PVC was deleted. The cluster may have one
@@ -86,7 +86,7 @@ pub(in crate::plan) fn desired_before_scale_to_zero(
 
 /// Returns the next voter to replace. Prefers a voter whose PVC is already gone, then the highest ordinal, which a
 /// later scale-down would remove anyway.
-fn next_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
+fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
     let observed = cluster.observed;
     cluster
         .voters()

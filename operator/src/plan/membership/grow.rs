@@ -80,7 +80,7 @@ fn try_promote(
     if behind > MAX_LAG_ENTRIES {
         return RuleOutcome::Wait(Waiting::LearnerBehind { member: name, entries: behind });
     }
-    let trouble = unreachable_reason(cluster, ordinal, member.id, now);
+    let trouble = learner_unreachable_reason(cluster, ordinal, member.id, now);
     if trouble.is_some() {
         return RuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
     }
@@ -104,7 +104,7 @@ const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Returns a reason to delay a promotion if the leader may be unable to connect to the learner. The operator must check
 /// this, because etcd would promote a learner that can open connections but cannot accept them.
-fn unreachable_reason(
+fn learner_unreachable_reason(
     cluster: &Cluster<'_>,
     ordinal: u32,
     id: u64,

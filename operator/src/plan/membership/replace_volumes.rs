@@ -87,7 +87,7 @@ fn is_replacement_needed(cluster: &Cluster<'_>) -> bool {
     outdated_voters(cluster).next().is_some()
         && desired.refused.is_none()
         && cluster.others.is_empty()
-        && volumes::oversized_database(desired, observed).is_none()
+        && volumes::database_size_if_too_large(desired, observed).is_none()
         && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         && fence::wait_while_fenced(cluster).is_none()
         && !evacuate::has_voter_on_deleted_pvc(cluster)
@@ -119,7 +119,7 @@ pub(in crate::plan) fn update_claim_template(
         && desired.refused.is_none()
         && desired.version_refused.is_none()
         && !rollout::is_rendered_by_newer_operator(observed);
-    (is_safe && (is_due || volumes::has_abandoned_class(desired, observed)))
+    (is_safe && (is_due || volumes::is_storage_class_change_reverted(desired, observed)))
         .then(|| Action::RecreateStatefulSet { uid: set.uid.clone() })
 }
 

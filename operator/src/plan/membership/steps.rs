@@ -9,7 +9,7 @@ use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 /// pod and PVC are gone. An ordinal between two members needs no such wait, because its old PVC disappears when its pod
 /// is restarted.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
-    if let Some(waiting) = wait_for_down_voter(cluster) {
+    if let Some(waiting) = wait_if_external_voter_is_down(cluster) {
         return RuleOutcome::Wait(waiting);
     }
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
@@ -72,7 +72,7 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
 
 /// Returns a reason not to add a member yet if an external voter is down, because etcd would reject the addition. Only
 /// the user can repair or remove that voter. A voter is not down merely because the operator cannot reach it.
-fn wait_for_down_voter(cluster: &Cluster<'_>) -> Option<Waiting> {
+fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     let is_down =
         |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);

@@ -139,7 +139,7 @@ fn prepend_remove_externals_advice(
 
 /// Returns advice if an external voter is running but the operator cannot log in to check its data. A quorum recovery
 /// while that voter runs could cause a split brain.
-pub(super) fn locked_voter_advice(observed: &Observed) -> Option<Advice> {
+pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
     let mut voters = observed.status.members.iter().filter(|it| !it.learner);
     let voter =
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    advice::{Advice, deleted_claim_advice, locked_voter_advice, quorum_loss_advice},
+    advice::{Advice, deleted_claim_advice, failed_voter_login_advice, quorum_loss_advice},
     approval::{
         force_new_cluster_member, has_outage_lasted_min_period, has_survivor_lost_data,
         is_force_new_cluster_set, is_new_outage, next_recovery_approval_value,
@@ -64,7 +64,7 @@ pub(in crate::plan) fn plan(
     }
     let loss = QuorumLoss::from_observed(desired, observed, now);
     let led = loss.led >= quorum_size(loss.voters);
-    let elsewhere = running_externals_advice(desired, observed);
+    let elsewhere = advice_if_externals_may_be_running(desired, observed);
     let may_act = !led
         && elsewhere.is_none()
         && observed.others.reports().next().is_none()
@@ -114,9 +114,9 @@ pub(in crate::plan) fn plan(
 }
 
 /// Returns advice if unresponsive external members may still be running, which makes a quorum recovery unsafe.
-fn running_externals_advice(desired: &Desired, observed: &Observed) -> Option<Advice> {
+fn advice_if_externals_may_be_running(desired: &Desired, observed: &Observed) -> Option<Advice> {
     let partition = external_members::partition_advice(&desired.identity, observed);
-    partition.or_else(|| locked_voter_advice(observed))
+    partition.or_else(|| failed_voter_login_advice(observed))
 }
 
 /// Plans the next step of the quorum recovery in progress. Returns `None` if no member is configured with

@@ -55,7 +55,7 @@ pub(in crate::plan) fn reject_unsupported_storage_edit(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Waiting> {
-    let database = outdated_volumes::oversized_database(desired, observed);
+    let database = outdated_volumes::database_size_if_too_large(desired, observed);
     let mut claims = observed.claims.values();
     if database.is_none() && claims.any(|claim| outdated_volumes::is_outdated(desired, claim)) {
         return None;

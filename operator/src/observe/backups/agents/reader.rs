@@ -47,14 +47,14 @@ fn describe_exit(exit: &ContainerStateTerminated) -> String {
             .to_owned();
     }
     let known = ExitCause::from_message(log).map(|it| it.to_string());
-    known.or_else(|| log.lines().find_map(fatal_message)).unwrap_or_else(|| {
+    known.or_else(|| log.lines().find_map(parse_fatal_log_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
         format!("etcd exited with code {code}: see the log of the container {ETCD_CONTAINER} in the restore pod")
     })
 }
 
 /// The message of a Go panic, or of a fatal line of etcd's JSON log.
-fn fatal_message(line: &str) -> Option<String> {
+fn parse_fatal_log_message(line: &str) -> Option<String> {
     if line.starts_with("panic: ") {
         return Some(line.to_owned());
     }
