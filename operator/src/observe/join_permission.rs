@@ -192,7 +192,7 @@ impl JoinCheck<'_> {
         Err(JoinDenied::NoConsent { target, joiner })
     }
 
-    /// Whether `url` may be joined under the flag `--allowed-join-targets`. Always true if the flag is not set.
+    /// Whether `url` is in this namespace or in `--allowed-join-targets`. Always true if joins are not restricted.
     fn is_url_allowed(&self, url: &str) -> bool {
         let is_allowed = |host: String| {
             self.without_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))

@@ -308,23 +308,22 @@ impl Action {
             Self::PassLeadership { from, to, .. } => {
                 write!(f, "move leadership from {from} to {to}")
             }
-            Self::RemoveOther { id, name } => {
-                write!(f, "remove external member {name} ({id:x}), as requested by the \
-                     remove-members annotation")
-            }
+            Self::RemoveOther { id, name } => write!(
+                f,
+                "remove external member {name} ({id:x}), as requested by the \
+                 remove-members annotation"
+            ),
             Self::RemoveMember { why: RemovalReason::ScaleDown, .. } => {
                 write!(f, "remove member {member}")
             }
             Self::RemoveMember { why: RemovalReason::LearnerLate, .. } => {
                 write!(f, "remove learner {member}, which did not start or catch up in time")
             }
-            Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => {
-                write!(
-                    f,
-                    "remove learner {member}, which wrongly started with the ID of the member that \
-                     it replaces"
-                )
-            }
+            Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
+                f,
+                "remove learner {member}, which wrongly started with the ID of the member that \
+                 it replaces"
+            ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it: {loss}")
             }
@@ -340,9 +339,10 @@ impl Action {
                 "update the image of the pod of member {member} in place, because recreating \
                  the pod would delete its volume"
             ),
-            Self::WakeKubelet { .. } => {
-                write!(f, "make the kubelet retry the pod of member {member}, now that its PVC is bound")
-            }
+            Self::WakeKubelet { .. } => write!(
+                f,
+                "make the kubelet retry the pod of member {member}, now that its PVC is bound"
+            ),
             Self::GrowVolume { size, .. } => {
                 write!(f, "grow the volume of member {member} to {size}")
             }
