@@ -39,7 +39,7 @@ impl fmt::Display for UntestedFault {
             UntestedReason::LastedNoTime => {
                 "had no time to take effect because `heal everything` followed immediately"
             }
-            UntestedReason::HitNobody => "found no target when it was due to be injected",
+            UntestedReason::HitNobody => "found no target when it was due",
             UntestedReason::Skipped => "was skipped (see the timeline for the reason)",
             UntestedReason::NothingExpected => "was not followed by an expectation or a wait",
         };
