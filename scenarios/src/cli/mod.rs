@@ -74,14 +74,14 @@ pub enum Command {
     Merge(MergeArgs),
     /// Runs the same scenarios against one or more operators, and prints a score card for each.
     Card(ScoreCardArgs),
-    /// Tests an adapter: creates one cluster and shows the values that the adapter reads from it.
+    /// Tests an adapter (a file that describes an operator): creates a cluster and shows what the adapter reads.
     Adapter(TestAdapterArgs),
     /// Shrinks a failing scenario to a minimal one that still fails.
     Shrink(ShrinkArgs),
     /// Runs a scenario once for every point at which a fault could be injected.
     #[command(after_help = EXIT_CODES_HELP)]
     Sweep(SweepArgs),
-    /// Lists the planted operator bugs, or checks that the harness detects them (mutation testing).
+    /// Lists the deliberate bugs that can be injected into the operator, or checks that scenarios detect them.
     Planted(PlantedArgs),
     /// Runs a soak test: one long-lived cluster with faults and periodic reports.
     #[command(after_help = EXIT_CODES_HELP)]

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 pub(super) const CLIENT_PORT: u16 = 2379;
 
-/// The client endpoint that the EtcdCluster's status last reported.
+/// Connects test clients to the etcd endpoint that the EtcdCluster's status last reported.
 pub(super) struct EtcdEndpointConnector {
     dialer: MemberDialer,
     /// Connects to members with an EtcdUser's client certificate, instead of the cluster's own client Secret.
@@ -31,7 +31,8 @@ pub(super) struct EtcdEndpointConnector {
 /// How long the EtcdCluster's endpoint has to answer a test read. After that, clients use the external members.
 const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Shorter than the timeout of a member query, which needs no quorum, whereas a login does.
+/// The timeout for logging in to etcd. A login needs quorum, but a member status query does not. This is therefore
+/// shorter than the query's timeout, so that a member without quorum can still be queried.
 const LOGIN_TIMEOUT: Duration = Duration::from_millis(700);
 
 type DialFuture = BoxFuture<Result<Client, String>>;
@@ -77,7 +78,7 @@ impl EtcdEndpointConnector {
         self.login.lock().is_some()
     }
 
-    /// Logs in on the connection, if clients have a password.
+    /// Extends the connection attempt `dialled` with an etcd login, if a user name and password are set.
     fn with_login(&self, dialled: DialFuture) -> DialFuture {
         let Some(login) = self.login.lock().clone() else { return dialled };
         Box::pin(async move {

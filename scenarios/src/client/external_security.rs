@@ -33,7 +33,7 @@ const ROOT_PASSWORD: &str = "open sesame";
 /// Time for a restarted external member to start and to be counted as healthy by its peers.
 const MEMBER_RESTART_PERIOD: Duration = Duration::from_secs(15);
 
-/// How the external members protect themselves.
+/// The TLS and password settings of the external etcd cluster (one that the operator does not manage).
 #[derive(Clone, Debug, Default)]
 pub(super) struct ExternalSecurity {
     pub(super) has_tls: bool,
@@ -70,7 +70,7 @@ impl ExternalSecurity {
         }
     }
 
-    /// Adds the join Secret and the TLS mode that it needs to the `spec` of an EtcdCluster that joins.
+    /// Adds to an EtcdCluster's `spec` the Secret reference and TLS mode needed to join the external cluster.
     pub(super) fn add_to_join_spec(&self, spec: &mut Value) {
         if (self.has_tls || self.has_password) && spec.pointer("/bootstrap/join").is_some() {
             spec["bootstrap"]["join"]["secretRef"] = json!({"name": JOIN_SECRET_NAME});
@@ -80,7 +80,7 @@ impl ExternalSecurity {
 }
 
 impl User {
-    /// Bootstraps an external cluster with mutual TLS. The join Secret has the CA's key.
+    /// Starts an external etcd cluster with mutual TLS, and puts its CA key in the Secret used for joining it.
     pub(crate) async fn start_external_tls_cluster(
         &self,
         cluster: &Cluster,
@@ -98,7 +98,7 @@ impl User {
         self.start_external_cluster(cluster, size).await
     }
 
-    /// If `cluster` has TLS, issues certificates for new external members from its CAs.
+    /// Issues certificates for new external members, signed by the CAs of `cluster`. Does nothing without TLS.
     pub(super) async fn issue_certificates_from_cluster(&self, cluster: &str) -> WorldResult {
         let object = self.read_cluster_json(cluster).await?.unwrap_or_default();
         if object["status"]["tls"]["peers"] != "Secure" {
@@ -135,7 +135,7 @@ impl User {
         Ok(client)
     }
 
-    /// Enables authentication in the external cluster, with a password for `root`, and adds that to the join Secret.
+    /// Enables authentication in the external etcd cluster, and puts the `root` password in the Secret for joining it.
     pub(crate) async fn enable_external_password(&self) -> WorldResult {
         self.endpoint.set_login(("root".to_owned(), ROOT_PASSWORD.to_owned()));
         self.retry_etcd_request(async |client| {
@@ -178,7 +178,7 @@ impl User {
             .context("delete the join Secret")
     }
 
-    /// Moves clients to the cluster's own client certificate, and then withdraws the trust in the external cluster's CA.
+    /// Switches test clients to the EtcdCluster's client certificate, then stops trusting the external cluster's CA.
     pub(crate) async fn retire_external_ca(&self, cluster: &str) -> WorldResult {
         self.endpoint.set_client_certificate(None);
         self.patch_cluster(cluster, json!({"spec": {"tls": {"trustJoinedCAForClients": false}}}))

@@ -59,7 +59,7 @@ impl User {
         pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
     }
 
-    /// Returns every object in the simulated bucket and on the backup volume, by path. Empty in other worlds.
+    /// Returns the files in the simulated S3 bucket and on the backup volume, by path. Empty outside a simulation.
     pub(crate) fn read_backup_store(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();
         if let Some(volume) = self.backup_disk() {

@@ -17,7 +17,8 @@ const HANGING_HOST: &str = "hanging.test";
 
 const LARGE_SPEC_BYTES: usize = 1_000_000;
 
-/// serde_json reads at most 128 levels. A spec of this depth exceeds that only within a list of EtcdClusters.
+/// The nesting depth of a deliberately deep spec. A single EtcdCluster with this spec stays within serde_json's limit
+/// of 128 levels, but a list response that contains it does not.
 const DEEP_SPEC_LEVELS: usize = 125;
 
 impl User {
@@ -74,7 +75,7 @@ impl User {
         kubernetes.ok_or_else(|| self.unsupported_in_world_error("create a neighbour"))
     }
 
-    /// Creates a neighbour of size 1 without TLS. Its spec is otherwise that of `cluster`, with `patch` merged in.
+    /// Creates an EtcdCluster in another namespace: a one-member copy of `cluster` without TLS, with `patch` merged in.
     async fn create_neighbour(&self, cluster: &Cluster, suffix: &str, patch: Value) -> WorldResult {
         self.kubernetes_for_neighbours()?;
         let has_namespace = std::mem::replace(&mut *self.has_neighbours.lock(), true);
@@ -96,7 +97,8 @@ impl User {
         self.create_if_absent(&url, &manifest).await
     }
 
-    /// Leaves the response unparsed, because the `managedFields` of a deep spec exceed serde_json's recursion limit.
+    /// Creates the object unless it exists. The response is not parsed, because the `managedFields` of a deeply nested
+    /// spec exceed serde_json's recursion limit.
     async fn create_if_absent(&self, url: &str, manifest: &Value) -> WorldResult {
         let doing = "create a neighbour";
         let body = manifest.to_string().into_bytes();

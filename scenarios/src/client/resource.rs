@@ -13,7 +13,7 @@ use super::{
     Cluster, KubeErrorContext, User, UserResult, adapter_mapping, manual_edits::merge_patch,
 };
 
-/// The official etcd image, used unless the world overrides it.
+/// The official etcd image, used unless `--image` names another.
 const OFFICIAL_IMAGE: &str = "gcr.io/etcd-development/etcd";
 
 impl User {

@@ -164,7 +164,7 @@ impl User {
         kubernetes.with_api_server_state(|api| api.churn_counts().clone())
     }
 
-    /// Counts the fuzzing coverage targets, such as a stale read, that the operator's calls have hit, by target name.
+    /// Returns how often the operator's calls hit each case that fuzzing should cover, such as a stale read.
     pub(crate) fn coverage_target_hit_counts(&self) -> BTreeMap<String, u64> {
         self.world.wire().map(|it| it.coverage_counts()).unwrap_or_default()
     }

@@ -19,7 +19,7 @@ pub struct FaultCounts {
     pub landed: u64,
     /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
     pub missed: u64,
-    /// Faults whose time may not have come because a failure ended the run early. They do not count as missed.
+    /// Faults that may not have been due yet when a failure ended the run. They do not count as missed.
     pub not_due: u64,
 }
 
@@ -44,7 +44,7 @@ impl AddAssign for FaultCounts {
 pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// Entry `i` is a time by which instruction `i` had certainly run. Ends at the last instruction known to have run.
+    /// For each instruction known to have run, in order, the latest time at which it can have run.
     executed_by: Vec<Duration>,
     steps_began: Vec<Duration>,
     /// The time and text of each injection.

@@ -39,10 +39,10 @@ const LARGE_DATABASE_PROBABILITY: f64 = 0.07;
 
 const QUOTA_FROM_VOLUME_PROBABILITY: f64 = 0.5;
 
-/// The probability of an in-place restore in a scenario whose theme does not require one.
+/// The probability of adding an in-place restore to a scenario that mainly tests another feature.
 const IN_PLACE_RESTORE_PROBABILITY: f64 = 0.06;
 
-/// The probability of starting with client TLS, unless the scenario's theme sets the TLS mode.
+/// The probability of starting with client TLS, unless the feature under test needs a specific TLS mode.
 const TLS_PROBABILITY: f64 = 0.15;
 const TLS_SWITCH_PROBABILITY: f64 = 0.1;
 
@@ -52,7 +52,7 @@ const ADMISSION_BLOCK_PROBABILITY: f64 = 0.15;
 /// The probability of a step in which the user makes a mistake while no fault is active.
 const USER_ERROR_PROBABILITY: f64 = 0.06;
 
-/// The probability of scheduled backups and restore drills in a scenario whose theme does not require them.
+/// The probability of adding scheduled backups and restore tests to a scenario that mainly tests another feature.
 const SCHEDULED_BACKUP_PROBABILITY: f64 = 0.03;
 
 /// The probability that a service mesh injects a sidecar into every pod.

@@ -49,7 +49,7 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
     groups.into_values().collect()
 }
 
-/// Ranks failures for use as their group's example: shrunk or previously saved ones first, then by fewest lines.
+/// Sort key for choosing which failure represents a group: shrunk or previously saved first, then the shortest.
 fn example_sort_key(found: &FuzzFailure) -> (bool, usize, u64) {
     (!found.is_saved && found.tried == 0, found.lines, found.attempt.seed)
 }

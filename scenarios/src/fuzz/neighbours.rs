@@ -1,4 +1,4 @@
-//! Adds faulty EtcdClusters of another namespace to a small share of the generated scenarios.
+//! Makes a few generated scenarios also create faulty EtcdClusters (*neighbours*) in another namespace.
 //!
 //! Invariant: the choices come from a random stream of their own, so they change nothing else that a seed generates.
 
@@ -25,10 +25,10 @@ use crate::{
 
 const NEIGHBOURS_PROBABILITY: f64 = 0.05;
 
-/// Kept low, like the size of the specs, because each neighbour costs CPU time for the whole run.
+/// How many EtcdClusters that join an unresponsive endpoint to add. Kept low: each costs CPU time for the whole run.
 const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 
-/// For a few seeds, appends the creation of one kind of neighbour to the first step.
+/// With [`NEIGHBOURS_PROBABILITY`], makes the first step also create faulty EtcdClusters in another namespace.
 pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
@@ -52,7 +52,8 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
     scenario
 }
 
-/// Returns the lines of an attempt to join. In an unscripted scenario, the cluster may allow other joiners first.
+/// Returns instructions in which another namespace's EtcdCluster tries to join the cluster under test. In an unscripted
+/// scenario, they may first set the annotation that allows other clusters to join.
 fn join_attempt(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
     let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));

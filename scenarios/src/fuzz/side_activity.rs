@@ -42,7 +42,7 @@ const RESTART_ALL_PROBABILITY: f64 = 0.04;
 /// replay the archived writes.
 const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 
-/// Milliseconds allowed for a drill to pass. The kubelet's crash back-off can delay a pod by up to five minutes.
+/// Milliseconds allowed for a restore test to pass. CrashLoopBackOff can delay a pod by up to five minutes.
 const DRILL_TIMEOUT_MS: u64 = 600_000;
 
 /// Picks a random step that satisfies `fits` and has a `heal everything` instruction, which ends the step's faults. The

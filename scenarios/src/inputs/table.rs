@@ -24,7 +24,7 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
     pub(crate) actions: Vec<NonClusterUserAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// For each object name in `SpecFieldInputs::prepare`, alternative scenario lines that each create that object.
+    /// Objects that spec fields refer to, by name. Each has a list of scenario lines, any one of which creates it.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct SpecFieldInputs {
     pub(crate) needs: Vec<String>,
     /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
-    /// Values that other fields must have while this field is set, by path. The rows of those fields do not apply then.
+    /// Values that other fields must have while this field is set, by path. They replace those fields' table entries.
     pub(crate) overrides: BTreeMap<String, Value>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
@@ -133,7 +133,7 @@ impl InputTable {
             .filter(move |(path, _)| is_set(path) && self.overriding_value(spec, path).is_none())
     }
 
-    /// Returns the value that another field of `spec` prescribes for the field at `path`.
+    /// Returns the value that the field at `path` must have because another field in `spec` lists it in `overrides`.
     pub(super) fn overriding_value(&self, spec: &Value, path: &str) -> Option<&Value> {
         self.fields.iter().find_map(|(other, field)| {
             field.overrides.get(path).filter(|_| json_path::get(spec, other).is_some())

@@ -77,7 +77,7 @@ impl WriteLedger {
         std::mem::take(&mut self.losses)
     }
 
-    /// Returns a write and its ancestors, newest first.
+    /// Returns a write and the chain of earlier writes that it was based on, newest first.
     fn ancestry(&self, from: Option<WriteId>) -> impl Iterator<Item = WriteId> {
         std::iter::successors(from, |id| self.writes[*id].parent)
     }

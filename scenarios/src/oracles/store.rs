@@ -15,7 +15,7 @@ pub(crate) struct StoredRevisions {
     pub(crate) highest: i64,
 }
 
-/// Returns the revisions of `lineage` in a backup store's files (`objects`), or `None` without a complete snapshot.
+/// Returns which revisions of one cluster's data the backup files `objects` hold. `None` if no snapshot is complete.
 pub(crate) fn stored_revisions(
     objects: &[(String, Bytes)],
     lineage: &DataLineage,

@@ -34,7 +34,7 @@ pub enum Verdict {
     Safety,
     /// An expectation was not met in time, or stopped holding.
     Liveness,
-    /// The operator, the world or the run itself ended unexpectedly.
+    /// The operator, the test environment or the run itself ended unexpectedly.
     Crash,
     /// The same seed gave different runs.
     Nondeterminism,
@@ -129,7 +129,7 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
-    /// Additional findings, for runs that use an adapter.
+    /// Additional findings about an operator that was tested with `--adapter`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remarks: Option<AdapterNotes>,
     /// Scheduled faults that never triggered.
@@ -141,9 +141,9 @@ pub struct Report {
     pub took: Duration,
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
-    /// Hash of the trace, if the world is deterministic.
+    /// Hash of the run's event trace. Set only for deterministic runs (`--world sim`).
     pub trace_hash: Option<String>,
-    /// The work done by the simulator, or `None` in real-time worlds.
+    /// The work done by the simulator, or `None` if the run was in real time.
     pub effort: Option<SimulationCost>,
 }
 
@@ -239,7 +239,7 @@ pub struct StepReport {
     pub took: Duration,
     #[serde(rename = "wall_ms", serialize_with = "serialize_millis")]
     pub wall: Duration,
-    /// The operator's API calls during the step, or `None` if the world does not count them.
+    /// The operator's API calls during the step, or `None` if the test environment cannot count them.
     pub calls: Option<CallCounts>,
     /// The events of the step, in order.
     pub timeline: Vec<TimelineEntry>,
@@ -257,7 +257,6 @@ pub struct TimelineEntry {
     pub kind: TimelineEntrySource,
 }
 
-/// The source of a timeline entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimelineEntrySource {
     Fault,

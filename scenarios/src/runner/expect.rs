@@ -265,8 +265,9 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Returns the API requests that count towards the idle limits. Reads are left out if there are neighbours, for
-    /// which the operator also reads outside their namespace, such as the consent of the cluster that they join.
+    /// Returns the API requests that count when checking that the operator is idle. If another namespace has
+    /// EtcdClusters, GETs are ignored: those clusters cause reads in this namespace too, such as for permission to
+    /// join.
     fn own_requests(&self, calls: CallCounts) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
         if *self.user.has_neighbours.lock() {

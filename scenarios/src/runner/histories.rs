@@ -1,4 +1,4 @@
-//! Checks each client history when its clients stop, and keeps the results for the outcome of the run.
+//! Checks each client history (a log of etcd requests and results) once its clients stop, and keeps the results.
 
 use chaos::{
     history::{
@@ -56,7 +56,7 @@ fn allowed_removals(request: &RunRequest) -> AllowedKeyRemovals {
 }
 
 impl ScenarioRun<'_> {
-    /// Runs every check on a client history, including that the watch client received its writes.
+    /// Runs every check on a log of client requests, including that the watch client saw the logged writes.
     pub(super) fn verify_history(&self, history: &History) -> CheckResults {
         let mut findings = history.check_with_budget(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {

@@ -50,7 +50,7 @@ type StepResult = Result<(), RunFailure>;
 struct RunFailure {
     verdict: Verdict,
     reason: String,
-    /// The category of the check that the operator failed, or `None` if the world or the scenario caused the failure.
+    /// The category of the check that the operator failed. `None` if the test environment or scenario is to blame.
     category: Option<CheckCategory>,
     /// If an expectation timed out, a description of what was still missing.
     unmet: Option<String>,
@@ -206,7 +206,7 @@ struct ScenarioRun<'a> {
     called: CallCounts,
     /// The period that traffic rates refer to: rates are per second, unless a soak run sets a longer period.
     per: Duration,
-    /// Whether to skip faults that the world does not support. True for the generated faults of a soak run.
+    /// Whether to skip faults that the test environment cannot inject. True for the generated faults of a soak run.
     skips_unsupported: bool,
     ends_when_broken: bool,
     /// State of the checks for unscripted (randomly generated) scenarios.
@@ -352,7 +352,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Starts the clients with a new history, which assumes nothing about earlier writes.
+    /// Starts the test clients with an empty request log, so that the checks assume nothing about earlier writes.
     fn start_new_history(&mut self) {
         self.histories += 1;
         self.start_traffic(self.histories);
@@ -451,7 +451,7 @@ impl ScenarioRun<'_> {
         self.summary = self.summary.merge(history.summary(self.user.elapsed()));
     }
 
-    /// Returns a copy of the current history, so that clients can continue while it is checked.
+    /// Returns a copy of the clients' request log, so that they can keep running while the copy is checked.
     fn current_history(&self) -> History {
         self.traffic.as_ref().map(|traffic| traffic.history().clone()).unwrap_or_default()
     }

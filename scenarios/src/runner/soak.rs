@@ -76,7 +76,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Checks the current client history, deletes its keys, starts a new one and reports progress.
+    /// Checks the clients' request log, deletes the keys that they wrote, starts a new log and reports progress.
     async fn rotate_history(&mut self, episodes: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {

@@ -16,7 +16,6 @@ pub struct Environment {
     pub dns_cache: Option<Span>,
     /// The largest one-way latency of a packet.
     pub latency: Option<Span>,
-    /// The number of worker nodes.
     pub nodes: u32,
     /// Whether all worker nodes have the taint `dedicated=etcd:NoSchedule`.
     pub tainted: bool,

@@ -13,7 +13,6 @@ pub struct Word {
     pub length: usize,
 }
 
-/// A quote or a brace that is never closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnclosedDelimiter {
     /// Column of the opening quote or brace.

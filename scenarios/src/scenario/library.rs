@@ -97,7 +97,7 @@ pub fn find(argument: &str) -> Result<NamedScenario, LoadError> {
     Err(unknown_scenario_error(argument))
 }
 
-/// Reads at most one byte past the size limit, so that even an endless file is rejected immediately.
+/// Reads a scenario file. Stops one byte past the size limit, so that even an endless file is rejected immediately.
 fn read_scenario_file(path: &Path) -> Result<String, ReadTextError> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_SCENARIO_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;

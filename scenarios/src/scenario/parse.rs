@@ -129,7 +129,7 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    /// Enters the section that an invalid `step` or `finally` line meant to start, so that later lines still parse.
+    /// After a malformed `step` or `finally` line, starts that section anyway, so that later lines still parse.
     fn enter_section_after_error(&mut self, line: &SourceLine<'_>) {
         let first = line.text.split_whitespace().next().unwrap_or_default();
         let first = first.trim_end_matches(':').to_ascii_lowercase();

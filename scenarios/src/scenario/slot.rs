@@ -13,7 +13,7 @@ use super::{
 pub use crate::compat::scenario_slot::*;
 use crate::inputs::{YamlFlowMapping, placeholder};
 
-/// The number words that a slot accepts in place of digits, indexed by value.
+/// The spelled-out numbers that a scenario line may use instead of digits, indexed by value.
 const NUMBER_WORDS: [&str; 11] =
     ["zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"];
 
@@ -230,7 +230,7 @@ fn parse_title(text: &str) -> Result<SlotValue, String> {
         .ok_or_else(|| "a title must not be empty, or start or end with whitespace".to_owned())
 }
 
-/// Describes the value that a slot expects, for error messages.
+/// Describes the value that a placeholder such as `<size>` expects, for error messages.
 pub(super) fn describe_expected_value(slot: &str) -> &'static str {
     match slot {
         "size" => "a number of members",

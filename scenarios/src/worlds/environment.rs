@@ -1,4 +1,4 @@
-//! Converts a scenario's Kubernetes setup to simulator options, and rejects settings that a world does not support.
+//! Converts a scenario's Kubernetes setup to simulator options, and rejects settings that `--world` cannot apply.
 
 #[cfg(target_os = "linux")]
 use chaos::world::WorldSetupError;

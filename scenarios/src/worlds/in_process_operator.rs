@@ -1,4 +1,4 @@
-//! Runs this build's operator in-process in a simulated world, and restarts it after each kill.
+//! Runs this project's operator in this process against simulated Kubernetes, and restarts it when a fault kills it.
 
 use std::sync::{
     Arc,
@@ -25,7 +25,7 @@ struct InProcessOperator {
     operator: Operator,
     world: World,
     held_down: Arc<AtomicBool>,
-    /// Background tasks that restart the operator and run a planted bug. They are aborted on drop.
+    /// Background tasks that restart the operator and simulate a deliberately injected bug. Aborted on drop.
     _tasks: JoinSet<()>,
 }
 

@@ -1,4 +1,4 @@
-//! Runs this build's operator under the roles in `kind-config/operator`, and reports a request that they deny.
+//! Enforces the RBAC roles in `kind-config/operator` on the simulated API server, and reports denied requests.
 
 use std::sync::LazyLock;
 

@@ -60,7 +60,7 @@ impl PodBackend {
         }
     }
 
-    /// Drops or delays the traffic between the pod that `fault` targets and both the other pods and `hosts`.
+    /// Drops or delays the target pod's traffic with all other pods and with `hosts`.
     pub(super) fn inject_network_fault(
         &self,
         fault: &ActiveFault,

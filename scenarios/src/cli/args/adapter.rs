@@ -18,7 +18,7 @@ pub struct AdapterOptions {
     /// by side.
     #[arg(long, value_name = "COMMAND", requires = "adapter")]
     pub beside: Option<String>,
-    /// Use the relaxed limits of `scenarios card`: add two minutes to timeouts, and report stalls without failing.
+    /// Use the relaxed limits of `scenarios card`: timeouts are two minutes longer, and write stalls do not fail a run.
     #[arg(long, requires = "adapter")]
     pub fair: bool,
 }

@@ -33,7 +33,7 @@ pub struct RunArgs {
     /// Run only shard I of N, such as 3/8. The shards together cover all runs.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
-    /// The number of parallel runs in the world `sim`. Results are still printed in order.
+    /// The number of parallel runs with `--world sim`. Results are still printed in order.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     pub jobs: u32,
     /// With `--world sim`, the real-time limit for each run. A run that takes longer is reported as a crash, and the
@@ -53,8 +53,8 @@ pub struct RunArgs {
     /// check, or its clients sent traffic but no write was acknowledged.
     #[arg(long)]
     pub strict: bool,
-    /// Plant this bug in the operator instead of the one that the file names, if any; `scenarios planted` lists the
-    /// names.
+    /// Inject this deliberate bug into the operator, to test that it is detected. Overrides the bug that the scenario
+    /// file names. `scenarios planted` lists the names.
     #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
     pub planted: Option<&'static PlantedBug>,
     /// Print one JSON document instead of text.
@@ -67,7 +67,7 @@ pub struct RunArgs {
     /// first failed run, or of the last run if none failed.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub trace: Option<PathBuf>,
-    /// Write the client histories of all runs as JSON lines, for an independent linearizability checker.
+    /// Write every client request and its result as JSON lines, for an independent linearizability checker.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub history: Option<PathBuf>,
     /// Also write an HTML report with a timeline of the run. With several runs, writes an index page and a report for

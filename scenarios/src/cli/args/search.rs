@@ -57,7 +57,7 @@ pub struct FuzzArgs {
     /// Exclude faults whose name contains this text; may be repeated.
     #[arg(long, value_name = "WORDS")]
     pub without: Vec<String>,
-    /// Plant this bug in the operator; `scenarios planted` lists the names.
+    /// Inject this deliberate bug into the operator, to test that it is detected; `scenarios planted` lists the names.
     #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
     pub planted: Option<&'static PlantedBug>,
     /// The directory for failing scenarios. If this option or --shard is given, the result file for `scenarios merge`
@@ -128,7 +128,7 @@ impl Args for ShouldWriteShardResult {
 /// The generator that turns a seed into a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum GeneratorKind {
-    /// Unscripted for three seeds in four, and scripted for the others.
+    /// Use `unscripted` for 75% of the seeds, and `scripted` for the rest.
     Mixed,
     /// Random spec edits, annotation changes and faults, which may overlap in time, in a random environment.
     Unscripted,
@@ -177,7 +177,7 @@ pub struct MergeArgs {
     /// The output folders of the shards of `fuzz` or `ci`, or a folder that contains them.
     #[arg(required = true, value_name = "DIR")]
     pub folders: Vec<PathBuf>,
-    /// The directory for the reports. An example scenario and HTML report for each failure cause go into `found` in it.
+    /// The directory for the reports. Its `found` subdirectory gets one scenario and HTML report per failure cause.
     #[arg(long, default_value = "merged", value_name = "FOLDER")]
     pub out: PathBuf,
     /// Fail unless the shards together exercised every rule, action and reason for waiting in the operator's planner.
@@ -205,7 +205,7 @@ pub struct ShrinkArgs {
     /// The seed with which the scenario fails. Defaults to the seed in the file, or 1.
     #[arg(long)]
     pub seed: Option<u64>,
-    /// The planted operator bug with which the scenario fails. Defaults to the one in the file, if any.
+    /// The deliberate bug to inject into the operator. Defaults to the one that the scenario file names, if any.
     #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
     pub planted: Option<&'static PlantedBug>,
     /// The maximum number of smaller candidate scenarios to try.
@@ -248,14 +248,14 @@ pub struct SweepArgs {
 pub struct PlantedArgs {
     /// The names of the deliberately injected bugs to search for. With no arguments at all, the command lists the bugs.
     pub names: Vec<String>,
-    /// Search for all planted bugs.
+    /// Inject each deliberate bug in turn, and check that a scenario detects it.
     #[arg(long)]
     pub run: bool,
     /// The maximum number of random scenarios to run in search of each bug. Defaults to 30. The built-in scenario
     /// walk-1-3-5-3-1 always runs first.
     #[arg(long)]
     pub seeds: Option<u64>,
-    /// Search only for shard I of N of the bugs, such as 3/8.
+    /// Split the bugs into N shards and test only shard I, such as 3/8.
     #[arg(long, default_value = "1/1", value_name = "I/N")]
     pub shard: Shard,
     /// Write a Markdown report of which injected bugs were detected to this file.

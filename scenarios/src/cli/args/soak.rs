@@ -72,7 +72,7 @@ pub struct SoakArgs {
     /// Serve Prometheus metrics at /metrics on this address, such as 127.0.0.1:9090.
     #[arg(long, value_name = "ADDRESS")]
     pub metrics: Option<SocketAddr>,
-    /// Plant this bug in the operator; `scenarios planted` lists the names.
+    /// Inject this deliberate bug into the operator, to test that it is detected; `scenarios planted` lists the names.
     #[arg(long, value_name = "BUG", value_parser = PlantedBug::parse)]
     pub planted: Option<&'static PlantedBug>,
     /// Fail if this process uses more than this many MiB of memory at any report.

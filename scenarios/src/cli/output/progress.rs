@@ -41,7 +41,6 @@ impl ProgressSpinner {
         self.shown = true;
     }
 
-    /// Erases the progress line.
     pub fn clear(&mut self) {
         if std::mem::take(&mut self.shown) {
             let mut stderr = std::io::stderr();

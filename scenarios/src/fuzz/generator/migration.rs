@@ -67,10 +67,9 @@ impl ScenarioGenerator {
     }
 }
 
-/// Varies the join in the first step, if there is one. The external cluster may get TLS or a password. Just before the
-/// approval, the user may configure a backup store, or delete the join settings.
-///
-/// Returns whether the join has a Secret, in which case the scenario must not change the TLS mode.
+/// If the first step joins an external etcd cluster, randomly gives that cluster TLS or a password. May also configure
+/// a backup store or delete the join settings, just before the external members' removal is approved. Returns whether
+/// the join needs a Secret, in which case the scenario must not change the TLS mode.
 pub(in crate::fuzz) fn vary_join(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
     let (Some((start, size)), Some((approval, _))) =

@@ -16,7 +16,7 @@ pub(super) struct ResizeDirection {
 }
 
 impl ResizeDirection {
-    /// Whether resizing the cluster this way makes `scheduled` fire, by causing the state or call that it waits for.
+    /// Whether this resize causes the cluster state or operator call that triggers the fault `scheduled`.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
             FaultTrigger::When(AwaitedClusterState::Learner | AwaitedClusterState::Unstarted) => {

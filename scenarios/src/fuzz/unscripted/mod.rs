@@ -89,7 +89,7 @@ struct UnscriptedGenerator {
     cluster: Cluster,
     spec: SpecGenerator,
     prefix: Option<&'static ScenarioPrefix>,
-    /// What the instructions so far have set up. Used to reject a new instruction that the parser would reject.
+    /// The cluster state after the instructions so far. Used to drop a new instruction that is invalid in that state.
     state: ScenarioState,
     annotations: BTreeSet<&'static str>,
     /// The names of the prerequisite objects that were already created.

@@ -1,4 +1,4 @@
-//! The operations that an unscripted scenario consists of.
+//! Generates the random operations of an unscripted scenario, such as spec edits, annotations and faults.
 
 use chaos::{
     faults::{Fault, FaultLocation, ScheduledFault},

@@ -106,7 +106,7 @@ impl SpecGenerator {
         }
     }
 
-    /// Returns the merge patch from the spec that the scenario's header declares (`heading`) to the generated spec.
+    /// Returns the merge patch that turns `heading`, the spec in the scenario header, into the generated spec.
     pub(super) fn patch_from_declared_spec(&self, heading: &Cluster) -> YamlFlowMapping {
         json_path::diff(&heading.to_etcd_cluster_spec(), &self.valid).into()
     }

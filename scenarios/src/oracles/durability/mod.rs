@@ -25,7 +25,7 @@ pub(crate) struct DataLineage {
     pub(crate) uid: String,
     pub(crate) cluster_id: String,
     pub(crate) recoveries: u64,
-    /// When this lineage replaced an earlier one of the same EtcdCluster; `None` for the first one.
+    /// When a restore or quorum recovery began this history of the data; `None` if the cluster has had neither.
     pub(crate) since: Option<Timestamp>,
 }
 
@@ -59,7 +59,7 @@ impl RecoveryRequestKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MinSurvivingRevision {
     pub(crate) revision: i64,
-    /// Why this revision must survive. Begins the violation message, e.g. "a surviving member had revision".
+    /// Why this revision must survive, as text for the violation message, e.g. "a surviving member had revision".
     pub(crate) because: &'static str,
 }
 

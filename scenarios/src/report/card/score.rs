@@ -18,7 +18,7 @@ pub struct ScoredRun {
     pub seed: u64,
     /// The first failure in each check category.
     pub wrong: BTreeMap<CheckCategory, String>,
-    /// If the run is inconclusive, why it cannot show whether the operator brings the cluster to its spec.
+    /// Why the run is inconclusive about whether the cluster converges. `None` if the run is conclusive.
     pub not_judged: Option<String>,
     pub remarks: AdapterNotes,
     /// Faults that were never injected, because the operator behaviour that triggers them did not occur.

@@ -21,16 +21,16 @@ pub struct RunOutcome {
     /// Whether a signal interrupted the run. The verdict is then `Crash`, even if no check failed.
     pub interrupted: bool,
     pub traffic: Option<HistorySummary>,
-    /// The client histories in order, if the request asked for them.
+    /// The logs of client requests and their results, oldest first. Empty unless the run set `keep_histories`.
     pub histories: Vec<History>,
     pub violations: Vec<Violation>,
     /// Unhealthy status conditions and recent warning events, if the run failed.
     pub said: Vec<String>,
-    /// Additional findings, for runs that use an adapter.
+    /// Additional findings about an operator that was tested with `--adapter`.
     pub remarks: Option<AdapterNotes>,
     /// Number of injected faults, by fault kind and cluster state.
     pub situations: BTreeMap<String, u64>,
-    /// How often each object was created and deleted. Empty if the world does not track this.
+    /// How often each Kubernetes object was created and deleted. Empty unless Kubernetes is simulated.
     pub object_counts: BTreeMap<String, CreateDeleteCounts>,
     /// Faults that never triggered or whose effect was never checked. Empty if the run ended early.
     pub untested: Vec<UntestedFault>,
@@ -38,15 +38,15 @@ pub struct RunOutcome {
     pub took: Duration,
 }
 
-/// The runner's outcome together with the world's trace and simulation cost.
+/// A run's outcome, together with its event trace and the work that the simulator did.
 #[derive(Clone, Debug)]
 pub struct RunOutcomeWithTrace {
     pub outcome: RunOutcome,
-    /// Hash of the trace, if the world is deterministic.
+    /// Hash of the run's event trace. Set only for deterministic runs (`--world sim`).
     pub trace_hash: Option<u64>,
     /// The trace lines, if the request set `keep_trace`.
     pub trace: Vec<String>,
-    /// The work done by the simulator, or `None` in real-time worlds.
+    /// The work done by the simulator, or `None` if the run was in real time.
     pub effort: Option<SimulationCost>,
 }
 

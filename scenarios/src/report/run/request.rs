@@ -44,7 +44,7 @@ pub struct RunRequest {
     pub keep_histories: bool,
     /// Limits the linearizability search. A run that exhausts it is undecided.
     pub check_budget: SearchBudget,
-    /// The planted bug to apply to the operator, if any.
+    /// The deliberate bug to inject into the operator, if any.
     pub planted: Option<&'static PlantedBug>,
     /// A soak run that continues on the same cluster after the scenario's last step.
     pub soak: Option<SoakConfig>,

@@ -17,7 +17,7 @@ use crate::oracles::{
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
 const SERVING_IF_WRITTEN_WITHIN: Duration = Duration::from_secs(3);
 
-/// After the operator reports `RestorePending`, it may still start the restore for this long, as its docs state.
+/// How long after reporting `RestorePending` the operator may still start the restore, according to its docs.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]

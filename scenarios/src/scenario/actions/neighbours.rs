@@ -10,7 +10,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_JOINING_NEIGHBOUR,
 ];
 
-/// Neighbours may exist before the scenario's cluster does.
+/// Defaults for actions that create EtcdClusters in another namespace. They are valid before the main cluster exists.
 const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |_, _| Ok(()), ..ACTION_DEFAULTS };
 

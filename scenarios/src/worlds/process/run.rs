@@ -61,7 +61,7 @@ pub fn run(
 
 const MAX_TRACE_LINES: usize = 1_000_000;
 
-/// Starts a simulated Kubernetes whose etcd containers run the real binary `program`. `sandbox` can hold only one.
+/// Starts a simulated Kubernetes whose pods run the real etcd `program`. Only one may run in `sandbox` at a time.
 async fn start_world(
     sandbox: &NamespaceSandbox,
     program: &EtcdBinary,

@@ -52,7 +52,7 @@ pub(super) struct Campaign<'a> {
 }
 
 pub(in crate::cli::commands) enum CampaignRole {
-    /// Runs its share of the seeds and writes the result to `folder`. For `ci`, `suite` has the test suite's results.
+    /// Runs one shard's seeds and writes the result to `folder`. `suite` has the scenario file results of `ci`.
     Shard {
         folder: PathBuf,
         suite: Option<SuiteResult>,

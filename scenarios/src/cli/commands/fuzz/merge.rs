@@ -78,7 +78,7 @@ fn fuzz_options_for_merge(
 }
 
 impl Campaign<'_> {
-    /// Adds up the shards' results. If any shard lists a failure cause as known, it is known for the whole campaign.
+    /// Adds up the shards' results. A failure cause that any shard lists as a known bug counts as one for all shards.
     fn add_shard_results(&mut self, results: Vec<ShardResult>) {
         let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
         self.took = Some(Duration::from_millis(longest));

@@ -23,11 +23,11 @@ use crate::{
 
 const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
-/// Shrinking skips the remaining causes when less than this is left of `--shrink-total`.
+/// No further failure is shrunk once less than this much of the `--shrink-total` time budget remains.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl Campaign<'_> {
-    /// Shrinks the example of each failure cause in turn, until `--shrink-total` is used up.
+    /// Minimizes one failing scenario per failure cause, until the `--shrink-total` time budget is used up.
     pub(super) fn shrink_failures(&mut self) -> Result<(), CommandError> {
         if self.options.no_shrink {
             return Ok(());

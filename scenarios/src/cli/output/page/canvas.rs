@@ -17,7 +17,7 @@ type Point = (f64, f64);
 /// An SVG drawing with a horizontal time axis. Lanes are added from top to bottom.
 pub(super) struct Canvas {
     shapes: String,
-    /// Chart row labels to repeat at the right edge, with their positions. A narrow window shows only that edge.
+    /// Row labels and their positions, repeated at the right edge because a narrow window hides the left edge.
     names: Vec<(Point, String)>,
     /// The time at the left edge.
     from: Duration,
