@@ -144,7 +144,7 @@ impl User {
         format!("{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
     }
 
-    fn external_command(&self, cluster: &Cluster, initial: &str, state: &str) -> Vec<String> {
+    fn external_etcd_command(&self, cluster: &Cluster, initial: &str, state: &str) -> Vec<String> {
         let host = format!("$(POD).{}", self.external_host());
         let scheme = self.external_security.lock().scheme();
         let mut command = vec![
@@ -175,7 +175,7 @@ impl User {
         state: &str,
     ) -> WorldResult {
         let image = format!("{}:v{}", self.etcd_image(), cluster.version);
-        let command = self.external_command(cluster, initial, state);
+        let command = self.external_etcd_command(cluster, initial, state);
         let labels = json!({"app": EXTERNAL_ETCD_NAME});
         // The claim and the memory limit satisfy the LimitRange and the ResourceQuota that a scenario may have created.
         let claim = json!({"metadata": {"name": "data"}, "spec": {
@@ -189,7 +189,7 @@ impl User {
         });
         let security = self.external_security.lock().clone();
         let mut pod = json!({"containers": [container]});
-        security.add_to_pod(&mut pod);
+        security.add_tls_to_pod_spec(&mut pod);
         let set = json!({
             "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": EXTERNAL_ETCD_NAME},
             "spec": {

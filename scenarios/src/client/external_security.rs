@@ -46,7 +46,7 @@ impl ExternalSecurity {
     }
 
     /// Adds the flags and the volume for mutual TLS to the external members' `pod` spec.
-    pub(super) fn add_to_pod(&self, pod: &mut Value) {
+    pub(super) fn add_tls_to_pod_spec(&self, pod: &mut Value) {
         if !self.has_tls {
             return;
         }

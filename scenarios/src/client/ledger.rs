@@ -19,7 +19,7 @@ const LEDGER_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
     /// Starts a background client that detects lost writes. The client stops when the returned ledger is dropped.
-    pub(crate) fn start_ledger(&self) -> Arc<Mutex<WriteLedger>> {
+    pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<WriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
         self.world.spawn(Box::pin(run_ledger_writer(Arc::downgrade(&ledger), endpoint, clock)));

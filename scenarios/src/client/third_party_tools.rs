@@ -38,7 +38,7 @@ impl User {
             let (name, doing) = (backup.name_any(), "copy an EtcdBackup");
             let params = DeleteParams::default();
             delete_and_finalize(backups.clone(), &name, &params).await.context(doing)?;
-            let copied = exported_copy(&backup).context(doing)?;
+            let copied = copy_without_server_fields(&backup).context(doing)?;
             backups.create(&PostParams::default(), &copied).await.context(doing)?;
         }
         Ok(())
@@ -48,7 +48,7 @@ impl User {
     pub(crate) async fn force_apply_invalid_version(&self, cluster: &str) -> WorldResult {
         let clusters = self.clusters_api();
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
-        let mut mistaken = exported_copy(&found).context("copy the EtcdCluster")?;
+        let mut mistaken = copy_without_server_fields(&found).context("copy the EtcdCluster")?;
         let version = mistaken.data["spec"]["version"].as_str().unwrap_or_default();
         let version = format!("v{}", version.trim_start_matches('v'));
         mistaken.data["spec"]["version"] = json!(version);
@@ -104,7 +104,7 @@ impl User {
 }
 
 /// Copies an object without its status and server-assigned metadata, as if exported from another API server.
-fn exported_copy(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
+fn copy_without_server_fields(object: &DynamicObject) -> Result<DynamicObject, serde_json::Error> {
     let object = serde_json::to_value(object)?;
     let metadata = &object["metadata"];
     serde_json::from_value(json!({
@@ -152,7 +152,7 @@ mod tests {
             "spec": {"clusterRef": {"name": "demo"}}, "status": {"phase": "Completed"},
         });
         let object = serde_json::from_value(object).expect("an object");
-        let copy = exported_copy(&object).expect("a copy");
+        let copy = copy_without_server_fields(&object).expect("a copy");
         assert_eq!((copy.uid(), copy.resource_version()), (None, None));
         assert_eq!(copy.annotations().get("a").map(String::as_str), Some("b"));
         assert!(copy.data.get("status").is_none() && copy.data.get("spec").is_some());

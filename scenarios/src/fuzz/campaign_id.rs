@@ -20,7 +20,7 @@ pub struct Shard {
 
 impl Shard {
     /// Returns the items that belong to this shard. Items are assigned to the shards in turn.
-    pub(crate) fn take_own_items<T>(self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+    pub(crate) fn select_shard_items<T>(self, items: impl IntoIterator<Item = T>) -> Vec<T> {
         items.into_iter().skip(self.index as usize).step_by(self.of as usize).collect()
     }
 }

@@ -31,7 +31,7 @@ pub struct PlannerCoverage {
 
 /// Coverage of one category: planner rules, actions or waiting reasons.
 #[derive(Debug, Serialize)]
-pub(crate) struct CoverageSection<'a> {
+pub(crate) struct CategoryCoverage<'a> {
     #[serde(skip)]
     pub title: &'static str,
     pub total: usize,
@@ -66,12 +66,12 @@ impl PlannerCoverage {
         *self == Self::default()
     }
 
-    pub(crate) fn coverage_by_category(&self) -> [CoverageSection<'_>; 3] {
+    pub(crate) fn coverage_by_category(&self) -> [CategoryCoverage<'_>; 3] {
         let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
-            build_section("planner rules", &rules, &self.rules, &[]),
-            build_section("actions", Action::NAMES, &self.actions, &[]),
-            build_section("waiting reasons", Waiting::NAMES, waiting, EXEMPT_WAITING_REASONS),
+            build_category_coverage("planner rules", &rules, &self.rules, &[]),
+            build_category_coverage("actions", Action::NAMES, &self.actions, &[]),
+            build_category_coverage("waiting reasons", Waiting::NAMES, waiting, EXEMPT_WAITING_REASONS),
         ]
     }
 
@@ -80,17 +80,17 @@ impl PlannerCoverage {
     }
 }
 
-fn build_section<'a>(
+fn build_category_coverage<'a>(
     title: &'static str,
     names: &[&'static str],
     reached: &'a BTreeMap<String, u64>,
     exemptions: &[(&'static str, &'static str)],
-) -> CoverageSection<'a> {
+) -> CategoryCoverage<'a> {
     let exempt = exemptions.iter().copied().filter(|(name, _)| !reached.contains_key(*name));
     let exempt: BTreeMap<_, _> = exempt.collect();
     let is_missing = |name: &&str| !reached.contains_key(*name) && !exempt.contains_key(*name);
     let never_reached = names.iter().copied().filter(is_missing).collect();
-    CoverageSection { title, total: names.len(), reached, never_reached, exempt }
+    CategoryCoverage { title, total: names.len(), reached, never_reached, exempt }
 }
 
 pub(super) fn add_counts(sum: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {

@@ -32,7 +32,7 @@ const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
-    if !random.random_bool(NEIGHBOURS_PROBABILITY) || scenario.instructions().any(prunes_specs) {
+    if !random.random_bool(NEIGHBOURS_PROBABILITY) || scenario.instructions().any(installs_older_crd) {
         return scenario;
     }
     let lines = match random.random_range(0..4) {
@@ -40,7 +40,7 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
         1 => vec![CREATE_DEEP_NEIGHBOUR.to_instruction()],
         // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
         2 if !scenario.instructions().any(deletes_cluster) => {
-            join_attempt(scenario.unscripted, &mut random)
+            join_attempt_instructions(scenario.unscripted, &mut random)
         }
         _ => {
             vec![CREATE_HANGING_NEIGHBOURS.with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)])]
@@ -54,7 +54,7 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
 
 /// Returns instructions in which another namespace's EtcdCluster tries to join the cluster under test. In an unscripted
 /// scenario, they may first set the annotation that allows other clusters to join.
-fn join_attempt(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
+fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
     let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));
     let consent = row.and_then(|row| row.valid.choose(random)).map(|value| {
@@ -64,7 +64,7 @@ fn join_attempt(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> 
     consent.into_iter().chain([CREATE_JOINING_NEIGHBOUR.to_instruction()]).collect()
 }
 
-fn prunes_specs(line: &Instruction) -> bool {
+fn installs_older_crd(line: &Instruction) -> bool {
     matches!(line, Instruction::Do(Action::Strike(it))
         if it.fault.definition().damage == Some(DamageKind::Schema))
 }

@@ -90,11 +90,11 @@ impl Shrinker<'_> {
         }
         let is_fault =
             |it: &Instruction| matches!(it, Instruction::Do(Action::Strike(_) | Action::Heal));
-        self.try_edit(|scenario| remove_where(scenario, is_fault));
+        self.try_edit(|scenario| remove_instructions_if(scenario, is_fault));
         self.try_edit(|scenario| {
             scenario.traffic = None;
             scenario.finally.retain(|it| *it != Expectation::WritesReadable);
-            remove_where(scenario, |it| *it == Instruction::Expect(Expectation::WritesReadable));
+            remove_instructions_if(scenario, |it| *it == Instruction::Expect(Expectation::WritesReadable));
         });
     }
 
@@ -162,10 +162,10 @@ fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
         vec![CREATE.to_instruction(), Instruction::Expect(Expectation::Members { count, within })];
     scenario.steps.splice(..step, [Step { title: "create".to_owned(), instructions }]);
     let mut state = initial_state(scenario);
-    remove_where(scenario, |it| state.apply_instruction(it).is_err());
+    remove_instructions_if(scenario, |it| state.apply_instruction(it).is_err());
 }
 
-fn remove_where(scenario: &mut Scenario, mut is_removed: impl FnMut(&Instruction) -> bool) {
+fn remove_instructions_if(scenario: &mut Scenario, mut is_removed: impl FnMut(&Instruction) -> bool) {
     for step in &mut scenario.steps {
         step.instructions.retain(|it| !is_removed(it));
     }
@@ -174,7 +174,7 @@ fn remove_where(scenario: &mut Scenario, mut is_removed: impl FnMut(&Instruction
 /// Removes the instructions in `range`, where indices run across all steps.
 fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
     let mut indexes = 0_usize..;
-    remove_where(scenario, |_| indexes.next().is_some_and(|index| range.contains(&index)));
+    remove_instructions_if(scenario, |_| indexes.next().is_some_and(|index| range.contains(&index)));
 }
 
 /// Sets the cluster's initial size. Also updates the member count in each expectation that comes before the first

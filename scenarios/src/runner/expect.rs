@@ -251,7 +251,7 @@ impl ScenarioRun<'_> {
                 let Some((now, (since, before))) = self.user.world.calls().zip(calls) else {
                     return Ok(());
                 };
-                let made = self.own_requests(now.increase_since(&before));
+                let made = self.requests_for_idle_check(now.increase_since(&before));
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.findings.is_not_idle |= rest.is_err();
@@ -268,7 +268,7 @@ impl ScenarioRun<'_> {
     /// Returns the API requests that count when checking that the operator is idle. If another namespace has
     /// EtcdClusters, GETs are ignored: those clusters cause reads in this namespace too, such as for permission to
     /// join.
-    fn own_requests(&self, calls: CallCounts) -> BTreeMap<String, u64> {
+    fn requests_for_idle_check(&self, calls: CallCounts) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
         if *self.user.has_neighbours.lock() {
             requests.retain(|call, _| !call.starts_with("GET "));

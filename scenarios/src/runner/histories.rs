@@ -28,7 +28,7 @@ pub(super) struct CompletedHistories {
 impl CompletedHistories {
     pub(super) fn new(request: &RunRequest) -> Self {
         Self {
-            removals: allowed_removals(request),
+            removals: allowed_key_removals(request),
             kept: request.keep_histories.then(Vec::new),
             budget: request.check_budget,
             undecided: None,
@@ -44,7 +44,7 @@ impl CompletedHistories {
 /// Decides whether test clients may delete keys and use leases.
 /// - No deletes if the scenario verifies a point-in-time restore: that check treats a missing key as data loss.
 /// - No leases if the run may restore to a point in time: leased keys could expire soon after the restore.
-fn allowed_removals(request: &RunRequest) -> AllowedKeyRemovals {
+fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
         scenario.steps.iter().any(|it| it.instructions.contains(&instruction))

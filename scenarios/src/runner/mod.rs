@@ -370,7 +370,7 @@ impl ScenarioRun<'_> {
         observed.resized = self.resized;
         observed.went_back = self.went_back;
         let split_brains = self.split_brain.hide_split_brain_member_lists(&mut observed);
-        self.log_changes(&observed, split_brains);
+        self.add_changes_to_timeline(&observed, split_brains);
         let databases = observed.member_statuses().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
@@ -413,7 +413,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Adds the changes since the last observation to the timeline. Also counts a restore test that has just passed.
-    fn log_changes(&mut self, observed: &Observation, split_brains: Vec<String>) {
+    fn add_changes_to_timeline(&mut self, observed: &Observation, split_brains: Vec<String>) {
         let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
         let split_brains = split_brains.into_iter().map(|what| (TimelineEntrySource::Other, what));
         for (kind, what) in changes.into_iter().chain(split_brains) {

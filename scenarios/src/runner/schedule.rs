@@ -12,7 +12,7 @@ use chaos::{
 
 #[derive(Debug, Default)]
 pub struct FaultSchedule {
-    announced: Vec<(DueCondition, ScheduledFault)>,
+    announced: Vec<(FaultStartCondition, ScheduledFault)>,
     lasting: Vec<InjectedFault>,
     last_end: Option<Duration>,
     last_end_for_members: Option<Duration>,
@@ -20,7 +20,7 @@ pub struct FaultSchedule {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum DueCondition {
+enum FaultStartCondition {
     At(Duration),
     /// An endlessly repeating fault that has fired before is due again at this time.
     Again(Duration),
@@ -29,7 +29,7 @@ enum DueCondition {
     Postponed,
 }
 
-impl DueCondition {
+impl FaultStartCondition {
     fn is_met(self, now: Duration, observed: Option<&Observation>) -> bool {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
@@ -55,9 +55,9 @@ impl FaultSchedule {
     pub fn schedule(&mut self, scheduled: ScheduledFault, now: Duration) {
         use FaultTrigger::*;
         let due = match scheduled.trigger {
-            Now => DueCondition::At(now),
-            In(span) | Every(span, _) => DueCondition::At(now + span.duration()),
-            When(situation) => DueCondition::When(situation),
+            Now => FaultStartCondition::At(now),
+            In(span) | Every(span, _) => FaultStartCondition::At(now + span.duration()),
+            When(situation) => FaultStartCondition::When(situation),
         };
         self.announced.push((due, scheduled));
     }
@@ -66,7 +66,7 @@ impl FaultSchedule {
     pub fn postpone(&mut self, fault: Fault) {
         let scheduled = ScheduledFault { trigger: FaultTrigger::Now, fault };
         if !self.announced.iter().any(|(_, known)| *known == scheduled) {
-            self.announced.push((DueCondition::Postponed, scheduled));
+            self.announced.push((FaultStartCondition::Postponed, scheduled));
         }
     }
 
@@ -83,8 +83,8 @@ impl FaultSchedule {
     #[must_use]
     pub fn next_event_time(&self) -> Option<Duration> {
         let comes = self.announced.iter().filter_map(|(due, _)| match due {
-            DueCondition::At(at) | DueCondition::Again(at) => Some(*at),
-            DueCondition::When(_) | DueCondition::Postponed => None,
+            FaultStartCondition::At(at) | FaultStartCondition::Again(at) => Some(*at),
+            FaultStartCondition::When(_) | FaultStartCondition::Postponed => None,
         });
         comes.chain(self.next_end_time()).min()
     }
@@ -115,7 +115,7 @@ impl FaultSchedule {
         let Some(span) = fault.duration() else { return false };
         let known = self.lasting.iter_mut().find(|it| {
             it.fault.has_same_kind_and_strength(fault)
-                && target_key(&it.fault, it.victim.as_ref()) == target_key(fault, victim)
+                && fault_target_key(&it.fault, it.victim.as_ref()) == fault_target_key(fault, victim)
         });
         let Some(known) = known else { return false };
         known.until = known.until.max(now + span.duration());
@@ -166,7 +166,7 @@ impl FaultSchedule {
     #[must_use]
     pub fn pending_faults(&self) -> Vec<String> {
         let faults =
-            self.announced.iter().filter(|(due, _)| !matches!(due, DueCondition::Again(_)));
+            self.announced.iter().filter(|(due, _)| !matches!(due, FaultStartCondition::Again(_)));
         faults.map(|(_, scheduled)| scheduled.to_string()).collect()
     }
 
@@ -210,7 +210,7 @@ impl FaultSchedule {
 
 /// Returns a key that is equal for faults with the same target. The key holds the node name for a node fault, and
 /// otherwise the pod UID. For a fault between two pods it holds both UIDs, sorted so that direction is ignored.
-fn target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
+fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own =
         if fault.definition().place == FaultLocation::Node { &victim.node } else { &victim.uid };
@@ -220,15 +220,15 @@ fn target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a
 }
 
 /// Returns the next occurrence of a repeating fault that has just fired, if any.
-fn next_occurrence(came: ScheduledFault, now: Duration) -> Option<(DueCondition, ScheduledFault)> {
+fn next_occurrence(came: ScheduledFault, now: Duration) -> Option<(FaultStartCondition, ScheduledFault)> {
     let FaultTrigger::Every(span, times) = came.trigger else { return None };
     let at = now + span.duration();
     let trigger = match times {
-        None => return Some((DueCondition::Again(at), came)),
+        None => return Some((FaultStartCondition::Again(at), came)),
         Some(0 | 1) => return None,
         Some(times) => FaultTrigger::Every(span, Some(times - 1)),
     };
-    Some((DueCondition::At(at), ScheduledFault { trigger, ..came }))
+    Some((FaultStartCondition::At(at), ScheduledFault { trigger, ..came }))
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl ScenarioRun<'_> {
             played = number;
             let end = (began + soak.episode).min(soak.lasting);
             loop {
-                self.rotate_history(number).await?;
+                self.check_and_reset_history(number).await?;
                 self.idle_until(end.min(self.user.elapsed() + page)).await?;
                 if self.user.elapsed() >= end {
                     break;
@@ -52,7 +52,7 @@ impl ScenarioRun<'_> {
             }
         }
         // Emit a final report that covers the whole run.
-        self.rotate_history(played).await
+        self.check_and_reset_history(played).await
     }
 
     fn desired_cluster(&self) -> Cluster {
@@ -77,7 +77,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks the clients' request log, deletes the keys that they wrote, starts a new log and reports progress.
-    async fn rotate_history(&mut self, episodes: u32) -> StepResult {
+    async fn check_and_reset_history(&mut self, episodes: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));

@@ -15,7 +15,7 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{
     planted_bug::spawn_planted_bug_tasks,
     replicas,
-    shipped_roles::{describe_denial, enforce_shipped_roles},
+    shipped_roles::{describe_rbac_denial, enforce_shipped_roles},
     simulated::OperatorStartResult,
     world_setup_error,
 };
@@ -76,7 +76,7 @@ impl OperatorUnderTest for InProcessOperator {
     fn crashed(&self) -> Option<String> {
         let has_stopped = self.operator.exit_status() == Some(OperatorExit::Stopped);
         let exit = has_stopped.then(|| "the operator exited unexpectedly".to_owned());
-        exit.or_else(|| describe_denial(&self.world))
+        exit.or_else(|| describe_rbac_denial(&self.world))
     }
 
     fn is_dead(&self) -> bool {

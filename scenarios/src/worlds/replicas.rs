@@ -16,7 +16,7 @@ use simulator::{
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
-    planted_bug::spawn_planted_bug_tasks, shipped_roles::describe_denial,
+    planted_bug::spawn_planted_bug_tasks, shipped_roles::describe_rbac_denial,
     simulated::OperatorStartResult, world_setup_error,
 };
 use crate::report::run::RunRequest;
@@ -125,7 +125,7 @@ impl OperatorUnderTest for ReplicatedOperator {
             |operator: &Operator| operator.exit_status() == Some(OperatorExit::Stopped);
         let has_stopped = self.deployment.operators.iter().any(has_stopped);
         let exit = has_stopped.then(|| "an operator replica exited unexpectedly".to_owned());
-        exit.or_else(|| describe_denial(&self.deployment.world))
+        exit.or_else(|| describe_rbac_denial(&self.deployment.world))
     }
 
     fn is_dead(&self) -> bool {

@@ -19,7 +19,7 @@ pub(super) fn enforce_shipped_roles(world: &World) -> Result<(), WorldSetupError
 }
 
 /// Describes a request that RBAC has denied. The run must fail even if the operator tolerates the error.
-pub(super) fn describe_denial(world: &World) -> Option<String> {
+pub(super) fn describe_rbac_denial(world: &World) -> Option<String> {
     let denial = world.with_api_server_state(|api| api.rbac_denials().first().cloned())?;
     Some(format!("the RBAC roles in kind-config/operator lack a permission: {denial}"))
 }

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    CommandError, adapter_setup, bad_input, failed_to_error, load_scenarios,
+    CommandError, adapter_setup, bad_input, operation_error, load_scenarios,
     outputs::write_output_file,
 };
 use crate::{
@@ -87,7 +87,7 @@ pub(super) fn score_operators(options: &cli::ScoreCardArgs) -> Result<Verdict, C
 }
 
 fn spawn_error(error: io::Error) -> CommandError {
-    failed_to_error(format!("start a run: {error}"))
+    operation_error(format!("start a run: {error}"))
 }
 
 fn select_scenarios(options: &cli::ScoreCardArgs) -> Result<Vec<NamedScenario>, CommandError> {

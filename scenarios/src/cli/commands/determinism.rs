@@ -11,7 +11,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{CommandError, failed_to_error};
+use super::{CommandError, operation_error};
 use crate::{
     cli::{CheckDeterminism, output::progress::ProgressSpinner},
     report::Verdict,
@@ -49,7 +49,7 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
 }
 
 fn io_error_mapper(doing: &'static str) -> impl FnOnce(io::Error) -> CommandError {
-    move |error| failed_to_error(format!("{doing}: {error}"))
+    move |error| operation_error(format!("{doing}: {error}"))
 }
 
 fn run_twice(
@@ -81,7 +81,7 @@ fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> 
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("the run printed no report");
-        failed_to_error(format!("get a trace of seed {seed}: {}: {reason}", output.status))
+        operation_error(format!("get a trace of seed {seed}: {}: {reason}", output.status))
     })
 }
 

@@ -79,7 +79,7 @@ fn bad_input(why: impl Display) -> CommandError {
     CommandError::BadInput(format!("error: {why}"))
 }
 
-fn failed_to_error(what: impl Display) -> CommandError {
+fn operation_error(what: impl Display) -> CommandError {
     CommandError::Cannot(format!("error: failed to {what}"))
 }
 
@@ -109,7 +109,7 @@ fn write_atomically(path: &Path, text: &str) -> io::Result<()> {
 
 fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
     write_atomically(path, text)
-        .map_err(|why| failed_to_error(format!("write {}: {why}", path.display())))
+        .map_err(|why| operation_error(format!("write {}: {why}", path.display())))
 }
 
 /// Returns a path for saving `text` that is unused or already holds `text`. Tries `preferred` first, and then appends

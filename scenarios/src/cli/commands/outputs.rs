@@ -12,7 +12,7 @@ use std::{
 
 use chaos::history::{History, export};
 
-use super::{CommandError, failed_to_error, write_atomically};
+use super::{CommandError, operation_error, write_atomically};
 use crate::{
     cli::{
         RunArgs,
@@ -179,7 +179,7 @@ pub(super) fn write_output_file(option: &str, path: &Path, text: &str) -> Result
 }
 
 fn output_file_error(option: &str, path: &Path, error: &std::io::Error) -> CommandError {
-    failed_to_error(format!("write --{option} {}: {error}", path.display()))
+    operation_error(format!("write --{option} {}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use chaos::{
 use serde_json::json;
 use simulator::determinism::real_monotonic_time;
 
-use super::{CommandError, bad_input, failed_to_error};
+use super::{CommandError, bad_input, operation_error};
 use crate::{
     cli::PlantedArgs,
     fuzz::{
@@ -57,7 +57,7 @@ pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
             let page =
                 card::render_markdown(&scores, PLANTED_BUGS.len(), &score_card_command(options));
             fs::write(path, page).map_err(|why| {
-                failed_to_error(format!("write the --card file {}: {why}", path.display()))
+                operation_error(format!("write the --card file {}: {why}", path.display()))
             })?;
         }
     }
@@ -92,10 +92,10 @@ fn score_card_command(options: &PlantedArgs) -> String {
 
 fn selected_bugs(options: &PlantedArgs) -> Result<Vec<&'static PlantedBug>, CommandError> {
     if options.names.is_empty() {
-        return Ok(options.shard.take_own_items(PLANTED_BUGS.iter()));
+        return Ok(options.shard.select_shard_items(PLANTED_BUGS.iter()));
     }
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
-    let selected = options.shard.take_own_items(named.map_err(bad_input)?);
+    let selected = options.shard.select_shard_items(named.map_err(bad_input)?);
     if selected.is_empty() {
         eprintln!("shard {}/{} has no planted bugs to test, because all the named bugs belong to \
              other shards", options.shard.index + 1, options.shard.of);

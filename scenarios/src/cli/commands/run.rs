@@ -12,7 +12,7 @@ use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, adapter_setup, bad_input, failed_to_error, jobs, load_scenarios,
+    CommandError, adapter_setup, bad_input, operation_error, jobs, load_scenarios,
     outputs::{RunOutputs, write_output_file},
     recording::RunRecording,
     timeout,
@@ -43,7 +43,7 @@ pub(super) fn print_json_and_get_verdict(
 ) -> Result<Verdict, CommandError> {
     if options.json {
         let document = json::render_json(reports)
-            .map_err(|error| failed_to_error(format!("write the report: {error}")))?;
+            .map_err(|error| operation_error(format!("write the report: {error}")))?;
         println!("{document}");
     }
     Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.effective_verdict())))
@@ -55,7 +55,7 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     validate_options(options)?;
     let adapter = adapter_setup::adapter_for_run(options)?;
     let not_offered = adapter_setup::retain_supported_scenarios(adapter.as_deref(), &mut entries)?;
-    let runs = options.shard.take_own_items(plan_runs(options, &entries)?);
+    let runs = options.shard.select_shard_items(plan_runs(options, &entries)?);
     let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);

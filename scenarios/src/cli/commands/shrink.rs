@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{
-    CommandError, bad_input, failed_to_error,
+    CommandError, bad_input, operation_error,
     fuzz::worker_args,
     run::{resolve_planted_bug, resolve_seed},
     save_report,
@@ -54,7 +54,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         shrink_with_limits(&entry.scenario, &failed, &limits, &arguments, &mut on_progress);
     progress.clear();
     let smallest =
-        smallest.map_err(|why| failed_to_error(format!("start a worker process: {why}")))?;
+        smallest.map_err(|why| operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => eprintln!("cannot shrink the scenario: removing any line would give a scenario that even a \
              correct operator could fail"),

@@ -46,7 +46,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             entry.name
         )));
     }
-    let share = options.shard.take_own_items(scheduled_faults);
+    let share = options.shard.select_shard_items(scheduled_faults);
     println!("{} runs of {}, seed {}", share.len(), entry.name, options.seed);
     let mut worst = Verdict::Pass;
     let mut failed = 0;

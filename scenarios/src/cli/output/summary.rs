@@ -26,11 +26,11 @@ pub(crate) fn render_campaign_markdown(campaign: &CampaignResult<'_>) -> String 
     let mut page = format!("### {verdict}: {}\n\n", campaign.headline());
     page.extend(campaign.failures().iter().map(render_failure));
     page.extend(campaign.merged.map(|merged| known_failures_note(&merged.suite)));
-    page + &render_notes(campaign)
+    page + &render_errors_and_coverage(campaign)
 }
 
 /// Renders the end of a fuzzing campaign's Markdown summary: overall errors, known failures and coverage.
-pub(crate) fn render_notes(campaign: &CampaignResult<'_>) -> String {
+pub(crate) fn render_errors_and_coverage(campaign: &CampaignResult<'_>) -> String {
     let errors = campaign.campaign_level_errors().into_iter();
     let problems = errors.map(|it| format!("**{}**\n\n", escape_markdown(&it)));
     let known = campaign.known.iter().map(findings::format_known_cause);

@@ -56,7 +56,7 @@ impl UnscriptedGenerator {
         self.push_creation();
         self.change_advice_policy();
         match self.prefix {
-            Some(prefix) => self.push_prefix(prefix),
+            Some(prefix) => self.push_opening_sequence(prefix),
             None if self.hurried > 0 => self.push_wait(100),
             None => self.push_wait(10_000 * (1 + self.slowdown)),
         }

@@ -13,7 +13,7 @@ use crate::{
 const FIXED_OPENING_PROBABILITY: f64 = 0.1;
 
 /// Sometimes picks a fixed opening sequence for the scenario, and merges the spec values that it needs into `spec`.
-pub(super) fn maybe_choose_prefix(
+pub(super) fn maybe_choose_opening_sequence(
     random: &mut SmallRng,
     kinds: &[Fault],
     spec: &mut SpecGenerator,
@@ -34,7 +34,7 @@ fn prefix_instructions(prefix: &ScenarioPrefix) -> impl Iterator<Item = Instruct
 }
 
 impl UnscriptedGenerator {
-    pub(super) fn push_prefix(&mut self, prefix: &ScenarioPrefix) {
+    pub(super) fn push_opening_sequence(&mut self, prefix: &ScenarioPrefix) {
         for line in prefix_instructions(prefix) {
             match &line {
                 Instruction::Do(Action::Strike(scheduled)) => self.push_fault(scheduled.fault),

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an expectation must look impossible ([`ExpectationProgress::DeadEnd`]) before it is skipped. This must
 /// exceed one minute, because the operator waits that long after quorum loss before it recommends a recovery.
-const SKIP_AS_IMPOSSIBLE_AFTER: Duration = Duration::from_secs(150);
+const IMPOSSIBLE_CHECK_SKIP_DELAY: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
@@ -73,7 +73,7 @@ impl ScenarioRun<'_> {
             match progress(self).await? {
                 Done => return Ok(()),
                 DeadEnd(why)
-                    if now >= *dead_end_since.get_or_insert(now) + SKIP_AS_IMPOSSIBLE_AFTER =>
+                    if now >= *dead_end_since.get_or_insert(now) + IMPOSSIBLE_CHECK_SKIP_DELAY =>
                 {
                     let why = format!("the cluster cannot make progress: {why}");
                     self.record_skipped_line(expectation, &why);
@@ -109,7 +109,7 @@ impl ScenarioRun<'_> {
             let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
                 && observed.pods.iter().all(|pod| pod.ready);
             if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
-                return Ok(run.dead_end_or_waiting(observed, resource));
+                return Ok(run.classify_unmet_expectation(observed, resource));
             }
             let needs_copy_by_hand = !run.has_completed_backup()
                 && observed.pods.iter().all(|pod| pod.volume_going)
@@ -128,7 +128,7 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    fn dead_end_or_waiting(
+    fn classify_unmet_expectation(
         &self,
         observed: &Observation,
         resource: &ObservedCluster,
@@ -224,7 +224,7 @@ impl ScenarioRun<'_> {
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
                 }
-                (None, _) => run.dead_end_or_waiting(observed, resource),
+                (None, _) => run.classify_unmet_expectation(observed, resource),
             })
         })
         .await
@@ -256,7 +256,7 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn read_settings(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
+    async fn read_owned_objects(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
         self.with_api_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
@@ -266,7 +266,7 @@ impl ScenarioRun<'_> {
         patch: &YamlFlowMapping,
     ) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.read_settings(&cluster).await?;
+        let before = self.read_owned_objects(&cluster).await?;
         let what = format!("user: patch the spec with {patch}");
         self.add_timeline_entry(TimelineEntrySource::User, what);
         self.record_resize();
@@ -274,7 +274,7 @@ impl ScenarioRun<'_> {
             .await?;
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.read_settings(&cluster).await? != before {
+            Ok(match is_rejected || run.read_owned_objects(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
                     "the operator neither applied nor rejected the change to {}",
@@ -305,8 +305,8 @@ impl ScenarioRun<'_> {
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
                 return Ok(Waiting("a new cluster with the same spec does not start".to_owned()));
             };
-            let edited = run.read_settings(&edited).await?;
-            let new = run.read_settings(&new).await?;
+            let edited = run.read_owned_objects(&edited).await?;
+            let new = run.read_owned_objects(&new).await?;
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
                 Waiting(format!("{path} is {edited} in the edited cluster, but {new} in a new cluster with \
                      the same spec"))

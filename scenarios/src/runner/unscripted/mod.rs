@@ -64,7 +64,7 @@ impl ScenarioRun<'_> {
             self.oracles.is_creation_rejected =
                 !is_done && self.oracles.spec.was_spec_pruned_by_old_crd();
             self.track_recreated_cluster().await?;
-            self.oracles.ledger.get_or_insert_with(|| self.user.start_ledger());
+            self.oracles.ledger.get_or_insert_with(|| self.user.start_lost_write_detector());
         }
         self.observe().await
     }

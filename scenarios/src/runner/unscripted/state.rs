@@ -15,7 +15,7 @@ use crate::oracles::{
 };
 
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
-const SERVING_IF_WRITTEN_WITHIN: Duration = Duration::from_secs(3);
+const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
 
 /// How long after reporting `RestorePending` the operator may still start the restore, according to its docs.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
@@ -57,9 +57,9 @@ impl OracleState {
         self.requests.clear_min_revisions();
     }
 
-    /// Whether the cluster has acknowledged a write within [`SERVING_IF_WRITTEN_WITHIN`].
+    /// Whether the cluster has acknowledged a write within [`RECENT_WRITE_PERIOD`].
     pub(super) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
-        self.last_acked_write_sent_at().is_some_and(|at| at + SERVING_IF_WRITTEN_WITHIN > now)
+        self.last_acked_write_sent_at().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
     }
 
     /// Whether the operator has rejected the requested restore. A rejected restore must never start later.
@@ -115,7 +115,7 @@ impl OracleState {
         self.newest_release = releases.fold(self.newest_release, Option::max);
         let is_settled = resource.is_some_and(|it| observed.check_converged(it.wanted).is_ok());
         let has_served_since = observed.destroyed.is_none_or(|at| {
-            self.last_acked_write_sent_at() > Some(at + SERVING_IF_WRITTEN_WITHIN)
+            self.last_acked_write_sent_at() > Some(at + RECENT_WRITE_PERIOD)
         });
         if is_settled
             && has_served_since

@@ -101,7 +101,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "clock skew is up to <duration>",
         "some node clocks run ahead and some behind; kubelets use these clocks for the \
          timestamps in pod status",
-        |values| span_setting(values, EnvironmentSetting::ClockSkew),
+        |values| duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(
         "Kubernetes is <factor> times slower",
@@ -112,18 +112,18 @@ pub(super) static SENTENCES: &[Sentence] = &[
     header_line_with_args(
         "DNS answers are cached for <duration>",
         "caches DNS answers, including NXDOMAIN, for this long; by default nothing is cached",
-        |values| span_setting(values, EnvironmentSetting::DnsCache),
+        |values| duration_setting(values, EnvironmentSetting::DnsCache),
     ),
     header_line_with_args(
         "network latency is up to <duration>",
         "sets the maximum one-way latency (default 1ms); the minimum is a fifth of that",
-        |values| span_setting(values, EnvironmentSetting::Latency),
+        |values| duration_setting(values, EnvironmentSetting::Latency),
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
         "sets the time to upload or download a snapshot; a backup's manifest or log file takes \
          1% of this time",
-        |values| span_setting(values, EnvironmentSetting::SnapshotTransfer),
+        |values| duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(
         "two operators share a Lease",
@@ -160,7 +160,7 @@ fn number_setting(values: &[SlotValue], make: fn(u32) -> EnvironmentSetting) -> 
     if let [Number(number)] = values { Some(Statement::Environment(make(*number))) } else { None }
 }
 
-fn span_setting(values: &[SlotValue], make: fn(Span) -> EnvironmentSetting) -> Option<Statement> {
+fn duration_setting(values: &[SlotValue], make: fn(Span) -> EnvironmentSetting) -> Option<Statement> {
     only_duration_argument(values).map(make).map(Statement::Environment)
 }
 

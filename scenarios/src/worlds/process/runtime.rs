@@ -39,7 +39,7 @@ use super::{
 pub struct ProcessRuntime {
     pub(super) pods: Arc<Mutex<PodRegistry>>,
     images: ImageRegistry,
-    queue: ObservationQueue,
+    queue: ContainerEventQueue,
     executor: Handle,
 }
 
@@ -66,14 +66,14 @@ struct StartedContainer {
 
 /// Container exits and probe results that the kubelet has not yet collected.
 #[derive(Clone)]
-struct ObservationQueue {
+struct ContainerEventQueue {
     observations: Arc<Mutex<Vec<RuntimeEvent>>>,
     clock: Clock,
     trace: Trace,
     wake: Arc<Notify>,
 }
 
-impl ObservationQueue {
+impl ContainerEventQueue {
     fn push(&self, observation: RuntimeEvent) {
         self.observations.lock().push(observation);
         self.wake.notify_one();
@@ -103,7 +103,7 @@ impl ProcessRuntime {
         Self {
             pods: Arc::new(Mutex::new(pods)),
             images: ImageRegistry::new(programs),
-            queue: ObservationQueue { observations: Arc::default(), clock, trace, wake },
+            queue: ContainerEventQueue { observations: Arc::default(), clock, trace, wake },
             executor: Handle::current(),
         }
     }
@@ -227,7 +227,7 @@ impl PodRegistry {
         uid: &str,
         container: &Container,
         program: &Path,
-        queue: &ObservationQueue,
+        queue: &ContainerEventQueue,
     ) -> io::Result<ContainerId> {
         let volumes = self.disk.join("volumes");
         let pod = self.by_uid.get_mut(uid).ok_or(io::ErrorKind::NotFound)?;

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     cli::{
         FuzzArgs,
-        commands::{CommandError, bad_input, failed_to_error, non_conflicting_path, save_report},
+        commands::{CommandError, bad_input, operation_error, non_conflicting_path, save_report},
         output::{campaign as show, progress::ProgressSpinner},
     },
     fuzz::{
@@ -97,7 +97,7 @@ impl<'a> Campaign<'a> {
 
     /// Returns this shard's tasks for the failures saved by earlier campaigns. They run before new seeds.
     pub(super) fn saved_failure_tasks(&self) -> Vec<WorkerTask> {
-        self.options.shard.take_own_items(self.saved_failures.regression_tasks())
+        self.options.shard.select_shard_items(self.saved_failures.regression_tasks())
     }
 
     /// Runs the campaign: records `first` (results of runs already done), then runs `tasks` until done or out of time.
@@ -267,7 +267,7 @@ impl<'a> Campaign<'a> {
 
     pub(super) fn saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
-            failed_to_error(format!(
+            operation_error(format!(
                 "read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
                  {seed} --seeds 1` to save it again"
             ))
@@ -287,5 +287,5 @@ impl<'a> Campaign<'a> {
 }
 
 pub(super) fn worker_spawn_error(why: std::io::Error) -> CommandError {
-    failed_to_error(format!("start a worker process: {why}"))
+    operation_error(format!("start a worker process: {why}"))
 }

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     cli::{
         FuzzArgs,
-        commands::{CommandError, failed_to_error, outputs::write_output_file, save_report},
+        commands::{CommandError, operation_error, outputs::write_output_file, save_report},
         output::{campaign as show, summary},
     },
     fuzz::{
@@ -68,7 +68,7 @@ impl Campaign<'_> {
             suite: suite.clone(),
         };
         let text = serde_json::to_string(&result)
-            .map_err(|error| failed_to_error(format!("encode the shard's result: {error}")))?;
+            .map_err(|error| operation_error(format!("encode the shard's result: {error}")))?;
         save_report(&result_file(folder, self.options.shard), &(text + "\n"))
     }
 
@@ -83,7 +83,7 @@ impl Campaign<'_> {
             print!("{}", show::render_text(&shown));
         }
         let (verdict, stopped, notes) =
-            (shown.verdict, shown.stopped, summary::render_notes(&shown));
+            (shown.verdict, shown.stopped, summary::render_errors_and_coverage(&shown));
         Ok(CampaignOutcome { verdict, stopped, runs: self.tally.runs, found: self.found, notes })
     }
 
@@ -123,7 +123,7 @@ impl Campaign<'_> {
 
 pub(super) fn current_build_id() -> Result<String, CommandError> {
     build_id().map_err(|error| {
-        failed_to_error(format!(
+        operation_error(format!(
             "read this program's executable to identify its build: {error}; make \
              it readable, or build it with BUILD_COMMIT set"
         ))

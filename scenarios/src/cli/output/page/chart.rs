@@ -38,7 +38,7 @@ pub(super) fn render_chart(report: &Report, log: &RunLog, from: Duration) -> Str
     drawing.draw_ready_members();
     drawing.draw_conditions();
     drawing.draw_faults();
-    drawing.draw_writes();
+    drawing.draw_operator_writes();
     let bottom = drawing.y;
     drawing.draw_steps(report, top, bottom);
     drawing.draw_time_axis(bottom);
@@ -219,7 +219,7 @@ impl ChartBuilder<'_> {
     }
 
     /// Draws one row per kind of write call, with a dot for each time it was made.
-    fn draw_writes(&mut self) {
+    fn draw_operator_writes(&mut self) {
         let snapshots = self.log.snapshots();
         let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
         for snapshot in snapshots {
