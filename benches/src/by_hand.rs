@@ -95,7 +95,10 @@ fn time_scaling_by_operator(
     })?;
     match result.outcome.reason {
         Some(reason) => Err(reason.into()),
-        None => seconds.first_chunk().copied().ok_or_else(|| "the scenario ended before every scaling step was timed".into()),
+        None => seconds
+            .first_chunk()
+            .copied()
+            .ok_or_else(|| "the scenario ended before every scaling step was timed".into()),
     }
 }
 
@@ -120,9 +123,12 @@ fn time_scaling_by_script(
     let count = SCALING_STEP_SIZES.len();
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
-        format!("the script must succeed and print {} timings, one per scaling step, but it printed \
-             {text:?} ({})", count, output.status)
-            .into()
+        format!(
+            "the script must succeed and print {} timings, one per scaling step, but it printed \
+             {text:?} ({})",
+            count, output.status
+        )
+        .into()
     })
 }
 

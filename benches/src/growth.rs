@@ -95,8 +95,11 @@ pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<
     let output = command.stderr(std::process::Stdio::inherit()).output()?;
     if !output.status.success() {
         let (IdleOptions { clusters, members, .. }, status) = (idle, output.status);
-        return Err(format!("measure {clusters} clusters of {members} members: the benchmark process ended with \
-             {status}").into());
+        return Err(format!(
+            "measure {clusters} clusters of {members} members: the benchmark process ended with \
+             {status}"
+        )
+        .into());
     }
     Ok(serde_json::from_slice(&output.stdout)?)
 }

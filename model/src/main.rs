@@ -45,8 +45,10 @@ fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
     let Arguments { sizes, edits, faults, version, states, trust } = Arguments::parse();
     if usize::from(sizes) > MAX_MEMBERS || edits > 7 || faults > 7 {
-        eprintln!("--sizes must be at most {MAX_MEMBERS}, and --edits and --faults must each be at \
-             most 7");
+        eprintln!(
+            "--sizes must be at most {MAX_MEMBERS}, and --edits and --faults must each be at \
+             most 7"
+        );
         return ExitCode::from(64);
     }
     if trust {

@@ -33,8 +33,10 @@ pub enum BrokenRule {
     #[error("the operator adds a learner beyond etcd's limit of {0}")]
     TooManyLearners(usize),
     /// A member is added beyond the desired size.
-    #[error("the operator adds a member to a cluster that already has {0} members, but the spec does \
-         not ask for more")]
+    #[error(
+        "the operator adds a member to a cluster that already has {0} members, but the spec does \
+         not ask for more"
+    )]
     AddedBeyond(usize),
     #[error("the operator promotes learner {0}, which is not running")]
     PromotedAsleep(u8),
@@ -42,7 +44,9 @@ pub enum BrokenRule {
     #[error("the operator restarts running member {0} while another voter is down")]
     RestartBesideSick(u8),
     /// A rollout restarts a voter while a learner is joining.
-    #[error("the operator restarts running member {0} to apply a spec edit while a learner is joining")]
+    #[error(
+        "the operator restarts running member {0} to apply a spec edit while a learner is joining"
+    )]
     RestartBesideLearner(u8),
     /// A volume with a current member's data is deleted.
     #[error("the operator deletes the volume that holds the data of member {0}")]

@@ -102,7 +102,10 @@ pub fn search(
     planner: Planner<'_>,
     on_progress: &mut dyn FnMut(&SearchProgress),
 ) -> SearchReport {
-    assert!(usize::from(bounds.largest) <= MAX_MEMBERS, "the model supports at most {MAX_MEMBERS} members");
+    assert!(
+        usize::from(bounds.largest) <= MAX_MEMBERS,
+        "the model supports at most {MAX_MEMBERS} members"
+    );
     let mut search = StateSpaceSearch {
         bounds: *bounds,
         decisions: DecisionCache::new(planner, bounds.version),

@@ -317,7 +317,9 @@ async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> 
 
 async fn infer_kube_config() -> Result<kube::Config, String> {
     kube::Config::infer().await.map_err(|failure| {
-        format!("failed to find a cluster to connect to ({failure}): set KUBECONFIG or run in a pod")
+        format!(
+            "failed to find a cluster to connect to ({failure}): set KUBECONFIG or run in a pod"
+        )
     })
 }
 

@@ -82,7 +82,9 @@ fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return print_error_and_fail(format_args!("start the tokio runtime: {error}")),
+        Err(error) => {
+            return print_error_and_fail(format_args!("start the tokio runtime: {error}"));
+        }
     };
     match Cli::parse().command {
         Command::Playground(flags) => runtime

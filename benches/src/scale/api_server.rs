@@ -149,7 +149,11 @@ async fn respond(world: SharedWorld, request: Request<Incoming>) -> hyper::Resul
     Ok(response)
 }
 
-fn execute_request(world: &mut World, request: &ApiRequest, body: &[u8]) -> Result<String, Rejection> {
+fn execute_request(
+    world: &mut World,
+    request: &ApiRequest,
+    body: &[u8],
+) -> Result<String, Rejection> {
     let (store, resource) = (&mut world.store, request.resource.as_str());
     let object = match request.method.as_str() {
         "GET" if request.name.is_empty() => return Ok(list(store, request)),
@@ -189,7 +193,8 @@ fn create(
         metadata["namespace"] = json!(request.namespace);
     }
     if metadata["name"].is_null() {
-        metadata["name"] = json!(format!("{}{}", str_or_empty(&metadata["generateName"]), store.version()));
+        metadata["name"] =
+            json!(format!("{}{}", str_or_empty(&metadata["generateName"]), store.version()));
     }
     if store.get(&request.resource, &object_key(&object)).is_some() {
         return Err(Rejection(StatusCode::CONFLICT, "AlreadyExists"));

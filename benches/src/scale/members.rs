@@ -142,7 +142,12 @@ impl ClusterState {
             "UserAdd" | "RoleAdd" => drop(grants.insert(name, Vec::new())),
             "UserGrantRole" | "RoleGrantPermission" => grants.entry(name).or_default().push(grant),
             "AuthEnable" => self.is_auth_enabled = true,
-            _ => return Err((Code::Unimplemented, "the benchmark's mock etcd server does not implement this gRPC method")),
+            _ => {
+                return Err((
+                    Code::Unimplemented,
+                    "the benchmark's mock etcd server does not implement this gRPC method",
+                ));
+            }
         }
         Ok(Vec::new())
     }

@@ -66,8 +66,10 @@ pub enum ScaleError {
     OperatorExited(ExitStatus),
     #[error("reach a steady state with all clusters ready: {0}")]
     NotAtRest(String),
-    #[error("measure spec edits: the operator did not respond to the edits of {0} clusters with any \
-         API write")]
+    #[error(
+        "measure spec edits: the operator did not respond to the edits of {0} clusters with any \
+         API write"
+    )]
     UnansweredEdits(usize),
 }
 
@@ -136,7 +138,8 @@ impl BenchmarkRun {
             let queued = self.operator.fetch_metric_sum("etcd_operator_queue_depth").await?;
             let (is_ready, summary) = self.readiness();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
-            let summary = format!("{summary}, work queue depth {queued:.0}, last API write {quiet:.0?} ago");
+            let summary =
+                format!("{summary}, work queue depth {queued:.0}, last API write {quiet:.0?} ago");
             let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
             eprintln!(
                 "{:.0?}: {summary}; operator: {cpu:.0?} of CPU, {mib:.0} MiB",
@@ -206,8 +209,10 @@ impl BenchmarkRun {
         let [p50, p99, max] =
             [50, 99, 100].map(|percent| latencies[(EDIT_COUNT * percent).div_ceil(100) - 1]);
         let (_, summary) = self.readiness();
-        println!("  time from a spec edit to the operator's first write, with 10% of the clusters \
-             unresponsive ({EDIT_COUNT} edits):");
+        println!(
+            "  time from a spec edit to the operator's first write, with 10% of the clusters \
+             unresponsive ({EDIT_COUNT} edits):"
+        );
         println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} over 1 s");
         println!("    peak memory {:.0} MiB; {summary}", self.operator.memory_mib("VmHWM:")?);
         Ok(())

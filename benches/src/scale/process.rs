@@ -85,7 +85,9 @@ impl OperatorProcess {
     /// Returns the operator's memory use in MiB. `line` is a `/proc/PID/status` field: `VmRSS:` or `VmHWM:` (peak).
     pub(super) fn memory_mib(&self, line: &str) -> io::Result<f64> {
         let mib = memory_mib(&self.child.0.id().to_string(), line);
-        mib.ok_or_else(|| io::Error::other(format!("/proc/PID/status of the operator has no `{line}` line")))
+        mib.ok_or_else(|| {
+            io::Error::other(format!("/proc/PID/status of the operator has no `{line}` line"))
+        })
     }
 
     /// Returns the sum of all series of a metric.

@@ -28,7 +28,9 @@ impl StoredObject {
         Self {
             key: object_key(object),
             version,
-            labels: labels.map(|(key, value)| (key.clone(), str_or_empty(value).to_owned())).collect(),
+            labels: labels
+                .map(|(key, value)| (key.clone(), str_or_empty(value).to_owned()))
+                .collect(),
             json: object.to_string(),
             metadata_json: format!(
                 r#"{{"apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadata","metadata":{metadata}}}"#

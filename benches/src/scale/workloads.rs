@@ -16,7 +16,8 @@ pub(super) fn create_cluster(store: &mut Store, cluster: ClusterIndex) {
     let identity = cluster.identity();
     let ClusterIdentity { name, namespace, uid, .. } = &identity;
     let members = (0..MEMBERS_PER_CLUSTER).map(|ordinal| {
-        let claim = store.put("persistentvolumeclaims", build_member_pvc(&identity, ordinal)).parse();
+        let claim =
+            store.put("persistentvolumeclaims", build_member_pvc(&identity, ordinal)).parse();
         json!({
             "name": identity.member_name(ordinal),
             "id": format!("{:x}", identity.bootstrap_member_id(ordinal)),

@@ -53,8 +53,12 @@ impl Adapter {
             serde_saphyr::from_multiple(&text::normalize_shell_script(text)).map_err(|error| {
                 let why = error.to_string();
                 let is_in_braces = why.contains("expected ','") && why.contains("${");
-                if is_in_braces { why + "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put it in \
-                     quotes" } else { why }
+                if is_in_braces {
+                    why + "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put it in \
+                     quotes"
+                } else {
+                    why
+                }
             })?;
         let [adapter]: [Self; 1] =
             all.try_into().map_err(|_| "the file must contain exactly one YAML document")?;
@@ -71,16 +75,20 @@ impl Adapter {
         for (key, expression) in adapter.expressions() {
             let subject = if key == "pods" { "pod" } else { "object" };
             if !expression.references_variable(subject) {
-                return Err(format!("the expression in {key} does not reference `{subject}`: write \
-                     {subject}.FIELD"));
+                return Err(format!(
+                    "the expression in {key} does not reference `{subject}`: write \
+                     {subject}.FIELD"
+                ));
             }
         }
         let ClusterFieldExpressions { memory, volume, .. } = &adapter.read;
         for (change, read) in [(ClusterChange::Memory, memory), (ClusterChange::Volume, volume)] {
             if adapter.change.contains_key(&change) && read.is_none() {
                 let name = change.name();
-                return Err(format!("change.{name} cannot be checked without read.{name}: add that expression to \
-                     the adapter file"));
+                return Err(format!(
+                    "change.{name} cannot be checked without read.{name}: add that expression to \
+                     the adapter file"
+                ));
             }
         }
         Ok(adapter)

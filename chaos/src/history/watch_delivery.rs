@@ -30,7 +30,8 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
         Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
             invariant: RULE_NAME,
             at: now,
-            why: "the watching client never completed its first read, so its watch never started".to_owned(),
+            why: "the watching client never completed its first read, so its watch never started"
+                .to_owned(),
         }),
         Some(put) => {
             findings.violations.extend(check(history, received, put.ended + WATCH_DELIVERY_TIMEOUT))

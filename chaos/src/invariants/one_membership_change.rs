@@ -23,15 +23,19 @@ impl Invariant for OneMembershipChange {
         let unstarted = list.members.iter().filter(|it| !it.learner && it.name.is_empty()).count();
         if unstarted > 1 {
             let members = describe_members(list);
-            return Some(format!("{unstarted} voters have not started yet, but at most 1 unstarted voter is \
-                 allowed. Members: {members}"));
+            return Some(format!(
+                "{unstarted} voters have not started yet, but at most 1 unstarted voter is \
+                 allowed. Members: {members}"
+            ));
         }
         let learners = list.members.iter().filter(|listed| listed.learner).count();
         let limit = learner_limit(observed, list);
         (learners > limit).then(|| {
             let members = describe_members(list);
-            format!("the membership has {learners} learners, but the limit is {limit}. Members: \
-                 {members}")
+            format!(
+                "the membership has {learners} learners, but the limit is {limit}. Members: \
+                 {members}"
+            )
         })
     }
 }

@@ -125,7 +125,9 @@ mod tests {
         assert_eq!(rule.judge(&beside(2)), None);
         assert_eq!(rule.judge(&beside(22)), None);
         let evidence = rule.judge(&beside(23)).expect("a violation");
-        assert!(evidence.starts_with("member demo-0 was removed, but led a separate cluster for 21"));
+        assert!(
+            evidence.starts_with("member demo-0 was removed, but led a separate cluster for 21")
+        );
         assert_eq!(rule.judge(&beside(24)), None, "the violation is reported once");
     }
 

@@ -56,7 +56,10 @@ impl FromStr for OperatorCall {
         let found = Self::ALL.iter().find(|(name, _)| *name == text);
         found.map(|(_, call)| *call).ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|(name, _)| *name).collect();
-            format!("`{text}` is not an operator call that can trigger a fault; expected one of: {}", names.join(", "))
+            format!(
+                "`{text}` is not an operator call that can trigger a fault; expected one of: {}",
+                names.join(", ")
+            )
         })
     }
 }

@@ -95,12 +95,18 @@ impl Page {
             let value = self.checked_slice(from.checked_add(key.len())?, field(3)?)?;
             Some((Row { key, value }, field(0)? & BUCKET_LEAF_FLAG != 0))
         };
-        row().ok_or(ReadError::Page(self.number, "has an entry that extends past the end of the page"))
+        row().ok_or(ReadError::Page(
+            self.number,
+            "has an entry that extends past the end of the page",
+        ))
     }
 
     pub(super) fn child_page_number(&self, at: usize) -> Result<u64, ReadError> {
         let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + at * PAGE_ELEMENT_SIZE + 8);
-        link.ok_or(ReadError::Page(self.number, "has a child pointer that lies past the end of the page"))
+        link.ok_or(ReadError::Page(
+            self.number,
+            "has a child pointer that lies past the end of the page",
+        ))
     }
 }
 

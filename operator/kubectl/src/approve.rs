@@ -111,11 +111,15 @@ pub async fn approve_with_confirmation(
     let Some(action) = action else { return Ok(format_approvals(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == action) else {
         let listed = format_approvals(session, name, &offers);
-        return fail_with_message(format!("EtcdCluster {name} has no pending approval {action}\n{listed}"));
+        return fail_with_message(format!(
+            "EtcdCluster {name} has no pending approval {action}\n{listed}"
+        ));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
-    let prompt = format!("{details}\nApproving {action} for EtcdCluster {name} in namespace {namespace} can lose \
-         writes");
+    let prompt = format!(
+        "{details}\nApproving {action} for EtcdCluster {name} in namespace {namespace} can lose \
+         writes"
+    );
     if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved; confirm at the prompt, or pass --yes");
         return fail_with_message(why);
@@ -128,7 +132,9 @@ pub async fn approve_with_confirmation(
         session.annotate(name, &offer.annotation, Some(value)).await?;
     }
     let status = session.format_plugin_command("status", name);
-    Ok(format!("{action} is approved for EtcdCluster {name}. Run {status} to follow the progress\n"))
+    Ok(format!(
+        "{action} is approved for EtcdCluster {name}. Run {status} to follow the progress\n"
+    ))
 }
 
 fn format_approvals(session: &Session, name: &str, offers: &[ApprovalRequest]) -> String {

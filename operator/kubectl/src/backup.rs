@@ -55,8 +55,10 @@ pub async fn backup(
     }
     let revision = status.revision.unwrap_or_default();
     let location = status.location.unwrap_or_default();
-    print(&format!("EtcdBackup {created} is complete. It has every write up to revision {revision} and is \
-         stored at {location}"))
+    print(&format!(
+        "EtcdBackup {created} is complete. It has every write up to revision {revision} and is \
+         stored at {location}"
+    ))
 }
 
 /// Watches the EtcdBackup until it finishes, passing each new status message to `progress`.
@@ -77,7 +79,9 @@ async fn wait_for_backup(
             })?,
         };
         let Some(Some(backup)) = change else {
-            return fail_with_message(format!("EtcdBackup {name} was deleted before the backup finished"));
+            return fail_with_message(format!(
+                "EtcdBackup {name} was deleted before the backup finished"
+            ));
         };
         let status = backup.status.unwrap_or_default();
         if status.phase.is_final() {

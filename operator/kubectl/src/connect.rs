@@ -83,8 +83,10 @@ pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError
 
 fn client_config_error(failure: &(dyn Error + 'static)) -> PluginError {
     let why = error_chain_to_string(failure);
-    PluginError::Refused(format!("failed to load the Kubernetes client configuration: {why}. To choose a kubeconfig file, \
-         set KUBECONFIG or --kubeconfig"))
+    PluginError::Refused(format!(
+        "failed to load the Kubernetes client configuration: {why}. To choose a kubeconfig file, \
+         set KUBECONFIG or --kubeconfig"
+    ))
 }
 
 /// Awaits `response`, or fails after `limit`. The limit covers only the wait for the response headers, so a watch or
@@ -107,8 +109,7 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
         return Ok(());
     }
     if user.impersonate.is_none() {
-        let why =
-            "--as-group needs a Kubernetes user: add --as USER, or --kube-as USER if you run the \
+        let why = "--as-group needs a Kubernetes user: add --as USER, or --kube-as USER if you run the \
              `shell` command";
         return fail_with_message(why);
     }

@@ -26,7 +26,9 @@ fn parse_cluster_name(typed: &str) -> Result<String, String> {
     match typed.split_once('/') {
         None => Ok(typed.to_owned()),
         Some((kind, name)) if kind.to_lowercase().starts_with("etcd") => Ok(name.to_owned()),
-        Some((kind, _)) => Err(format!("{kind} is not an EtcdCluster; pass NAME or etcdcluster/NAME")),
+        Some((kind, _)) => {
+            Err(format!("{kind} is not an EtcdCluster; pass NAME or etcdcluster/NAME"))
+        }
     }
 }
 

@@ -36,7 +36,9 @@ pub async fn pause(session: &Session, name: &str) -> Result<String, PluginError>
 /// Fails if the annotation cannot be removed.
 pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError> {
     session.annotate(name, PAUSED_ANNOTATION, None).await?;
-    Ok(format!("EtcdCluster {name} is no longer paused: the operator applies any pending changes\n"))
+    Ok(format!(
+        "EtcdCluster {name} is no longer paused: the operator applies any pending changes\n"
+    ))
 }
 
 /// Fences a member if `stop` is true, or unfences it. A fenced member is stopped but keeps its pod and volume.
@@ -114,7 +116,9 @@ pub(crate) fn find_member<'a>(
     let found = members.iter().find(|it| **it == member || **it == full);
     found.copied().ok_or_else(|| {
         let has = members.join(", ");
-        PluginError::Refused(format!("EtcdCluster {cluster} has no member {member}; its members are {has}"))
+        PluginError::Refused(format!(
+            "EtcdCluster {cluster} has no member {member}; its members are {has}"
+        ))
     })
 }
 

@@ -61,7 +61,9 @@ pub async fn restore_with_timeout(
     };
     if cluster.is_paused() {
         let resume = session.format_plugin_command("resume", name);
-        return fail_with_message(format!("EtcdCluster {name} is paused, so it cannot be restored: run {resume} first"));
+        return fail_with_message(format!(
+            "EtcdCluster {name} is paused, so it cannot be restored: run {resume} first"
+        ));
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         PluginError::Refused(format!(
@@ -76,8 +78,10 @@ pub async fn restore_with_timeout(
         session.namespace
     );
     if !confirm(&prompt) {
-        return fail_with_message("the restore was not confirmed, so nothing was changed; confirm at the prompt, or \
-             pass --yes");
+        return fail_with_message(
+            "the restore was not confirmed, so nothing was changed; confirm at the prompt, or \
+             pass --yes",
+        );
     }
     let value = format!("{id}/{backup}");
     request::submit_and_wait(session, &cluster, &value, timeout, &mut progress).await?;
@@ -91,7 +95,8 @@ pub async fn restore_with_timeout(
 
 fn describe_valid_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
-        let why = "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
+        let why =
+            "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
         return fail_with_message(why);
     }
     require_decryption_key_ref(cluster)?;

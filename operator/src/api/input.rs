@@ -462,7 +462,10 @@ mod tests {
             (json!({"backup": {"store": {}}}), "exactly one of s3, gcs, azure and volume"),
             (with_max_age(json!({"volume": "b"})), "spec.backup.store.volume"),
             (with_max_age(json!({"volume": {"claimName": "b"}})), "such as 13h or 90m"),
-            (json!({"bootstrap": {"restore": {}}}), "either backupRef alone, or store together with"),
+            (
+                json!({"bootstrap": {"restore": {}}}),
+                "either backupRef alone, or store together with",
+            ),
             (json!({"tls": {"secretRef": "a", "issuerRef": "b"}}), "set one of them"),
             (
                 json!({"podTemplate": {"tolerations": [{"tolerationSeconds": "long"}]}}),

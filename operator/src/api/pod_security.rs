@@ -153,7 +153,12 @@ impl PodTemplate {
     }
 }
 
-fn check_rules(object: &Map<String, Value>, path: &str, rules: &[FieldRule], reject: &mut RejectFn<'_>) {
+fn check_rules(
+    object: &Map<String, Value>,
+    path: &str,
+    rules: &[FieldRule],
+    reject: &mut RejectFn<'_>,
+) {
     for &(pattern, is_allowed, advice) in rules {
         for (path, value) in select_fields(object, path, pattern) {
             if !is_allowed(value) {
@@ -190,7 +195,10 @@ fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
             _ => None,
         }
     }
-    object.keys().find(|it| it.starts_with('$')).or_else(|| object.values().find_map(find_directive_in_value))
+    object
+        .keys()
+        .find(|it| it.starts_with('$'))
+        .or_else(|| object.values().find_map(find_directive_in_value))
 }
 
 fn is_false(value: &Value) -> bool {

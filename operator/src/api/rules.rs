@@ -27,7 +27,9 @@ impl EtcdClusterSpec {
         let pruned = self.storage.metadata.annotations.keys();
         let pruned = pruned.map(String::as_str).find(|key| *key == ARGO_SYNC_OPTIONS_ANNOTATION);
         let reserved = self.storage.metadata.first_reserved_key().or(pruned).map(|key| {
-            format!("spec.storage.metadata has the key {key}, which is reserved: choose another key")
+            format!(
+                "spec.storage.metadata has the key {key}, which is reserved: choose another key"
+            )
         });
         let tls = self.tls.iter().filter_map(TlsOptions::validation_error);
         let maintenance = self.maintenance.iter().flat_map(Maintenance::validation_errors);
@@ -109,7 +111,8 @@ impl TlsOptions {
     fn validation_error(&self) -> Option<String> {
         let both = self.secret_ref.is_some() && self.issuer_ref.is_some();
         both.then(|| {
-            "spec.tls.secretRef and spec.tls.issuerRef are mutually exclusive: set one of them".to_owned()
+            "spec.tls.secretRef and spec.tls.issuerRef are mutually exclusive: set one of them"
+                .to_owned()
         })
     }
 }

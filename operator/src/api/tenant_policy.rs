@@ -54,7 +54,8 @@ impl TenantPolicy {
             reject("spec.clientService.spec.externalIPs", "is set", advice);
         }
         let issuer = spec.tls.as_ref().and_then(|it| it.issuer_ref.as_ref());
-        if let Some(IssuerReference { kind, name, .. }) = issuer.filter(|it| !self.is_issuer_allowed(it))
+        if let Some(IssuerReference { kind, name, .. }) =
+            issuer.filter(|it| !self.is_issuer_allowed(it))
         {
             let advice = format!(
                 "remove it, or ask the operator's administrator to add {kind}/{name} to \

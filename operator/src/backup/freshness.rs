@@ -98,7 +98,11 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
         return Some((false, "NeverYet", message));
     };
     if now < until {
-        return Some((true, "Fresh", format!("backup {name} has every write up to {last}{because}")));
+        return Some((
+            true,
+            "Fresh",
+            format!("backup {name} has every write up to {last}{because}"),
+        ));
     }
     let message = format!("the latest backup, {name}, is too old: it was taken at {last}{because}");
     Some((false, "TooOld", message))

@@ -60,7 +60,9 @@ pub enum DeferReason {
     #[error("{0} (another pod of this cluster has just been evicted, or is not ready yet)")]
     BudgetSpent(String),
     /// The member is leaving the client Service.
-    #[error("waiting for the member to leave the client Service, so that its clients reconnect to other members")]
+    #[error(
+        "waiting for the member to leave the client Service, so that its clients reconnect to other members"
+    )]
     Draining { retry_in: Duration },
     /// The named object has changed since it was observed.
     #[error("{0} has changed since it was read; the next reconcile reads it again")]

@@ -229,7 +229,9 @@ impl SpecFilter {
 
     fn is_at_filtered_value(&self) -> bool {
         let within_resource = match self.path.as_slice() {
-            [_, JsonKey::Items, _, rest @ ..] | [_, JsonKey::Object, rest @ ..] | [_, rest @ ..] => rest,
+            [_, JsonKey::Items, _, rest @ ..]
+            | [_, JsonKey::Object, rest @ ..]
+            | [_, rest @ ..] => rest,
             [] => return false,
         };
         matches!(

@@ -133,7 +133,11 @@ fn parse_entry(
 }
 
 fn parse_service_account(text: &str) -> Result<String, &'static str> {
-    parse_entry(text, |it| it.splitn(2, '/').all(is_possible_name), "expected NAME or NAMESPACE/NAME")
+    parse_entry(
+        text,
+        |it| it.splitn(2, '/').all(is_possible_name),
+        "expected NAME or NAMESPACE/NAME",
+    )
 }
 
 fn parse_issuer(text: &str) -> Result<String, &'static str> {
@@ -147,7 +151,11 @@ fn parse_join_target(text: &str) -> Result<String, &'static str> {
         it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || is_possible_name(it.strip_prefix("*.").unwrap_or(it))
     };
-    parse_entry(text, is_valid, "expected HOST or *.SUFFIX, without a scheme, port or prefix length")
+    parse_entry(
+        text,
+        is_valid,
+        "expected HOST or *.SUFFIX, without a scheme, port or prefix length",
+    )
 }
 
 fn parse_shard_name(text: &str) -> Result<String, &'static str> {
@@ -172,7 +180,10 @@ mod tests {
         assert!(
             ["*", "http://old:2379", "10.0.0.0/8"].iter().all(|it| parse_join_target(it).is_err())
         );
-        assert!(parse_service_account("team-a/etcd").is_ok() && parse_service_account("team-a/*").is_err());
+        assert!(
+            parse_service_account("team-a/etcd").is_ok()
+                && parse_service_account("team-a/*").is_err()
+        );
         assert!(parse_issuer("Issuer/*").is_ok() && parse_issuer("*").is_err());
     }
 }

@@ -82,7 +82,9 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
             let (mut state, problem) = (metrics.operator_state(), metrics.crd_problem());
             let unsynced = metrics.unsynced_caches().join(", ");
             if state.is_ready() && !unsynced.is_empty() {
-                state = OperatorState::Unable(format!("waiting for the list of {unsynced} from the API server"));
+                state = OperatorState::Unable(format!(
+                    "waiting for the list of {unsynced} from the API server"
+                ));
             }
             let has_crds = problem.as_ref().is_none_or(|it| !it.is_missing);
             let is_ready = state.is_ready() && has_crds;

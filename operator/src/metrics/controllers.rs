@@ -83,7 +83,11 @@ impl Collector for ControllerCollector {
         let depth: usize = backlogs.iter().map(|(depth, _)| depth).sum();
         let oldest = backlogs.iter().filter_map(|(_, oldest)| *oldest).min();
         let gauges = [
-            ("queue_depth", "Number of clusters that are queued for a free reconcile slot", depth as f64),
+            (
+                "queue_depth",
+                "Number of clusters that are queued for a free reconcile slot",
+                depth as f64,
+            ),
             (
                 "queue_oldest_wait_seconds",
                 "Longest time that a cluster has been waiting for a reconcile slot",

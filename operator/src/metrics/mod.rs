@@ -130,7 +130,11 @@ impl Default for Metrics {
         let help = "Duration of actions on clusters";
         registry.register("action_duration_seconds", help, actions.clone());
         registry.register("pass_duration_seconds", "Duration of reconciles", reconciles.clone());
-        registry.register("errors", "Failed reconciles and actions, by error class", errors.clone());
+        registry.register(
+            "errors",
+            "Failed reconciles and actions, by error class",
+            errors.clone(),
+        );
         let help = "Requests to the API server, by method and status code";
         registry.register("api_requests", help, requests.clone());
         registry.register("leading", "1 while this operator is the leader", leading.clone());

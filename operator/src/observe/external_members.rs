@@ -210,8 +210,11 @@ pub(super) async fn observe_join_target(
     let clusters: BTreeSet<u64> = answers.values().flatten().map(|it| it.cluster_id).collect();
     if clusters.len() > 1 {
         let ids: Vec<String> = clusters.iter().map(|id| format!("{id:x}")).collect();
-        return Err(format!("the URLs in spec.bootstrap.join.endpoints belong to different etcd \
-             clusters (IDs {}). List the endpoints of only one cluster", ids.join(", ")));
+        return Err(format!(
+            "the URLs in spec.bootstrap.join.endpoints belong to different etcd \
+             clusters (IDs {}). List the endpoints of only one cluster",
+            ids.join(", ")
+        ));
     }
     let mut why = "spec.bootstrap.join.endpoints is empty".to_owned();
     for (url, answer) in &answers {

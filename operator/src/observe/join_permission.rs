@@ -42,8 +42,10 @@ enum JoinDenied {
          --allowed-join-targets"
     )]
     Forbidden,
-    #[error("the operator failed to check whether the target cluster belongs to another namespace, \
-         and will retry")]
+    #[error(
+        "the operator failed to check whether the target cluster belongs to another namespace, \
+         and will retry"
+    )]
     Unchecked,
     #[error(
         "the operator does not allow the endpoint {endpoint}. For a Service in this namespace, write \

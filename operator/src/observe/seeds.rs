@@ -84,7 +84,10 @@ fn seed_view(pod: &Pod) -> SeedPodView {
 /// Reads the etcd metrics of each running seed (bootstrap) pod, and sets `has_data` if they show that the data is on
 /// disk. The metrics show this up to a second earlier than the readiness probe does. If they cannot be read, `has_data`
 /// keeps the value that was derived from the pod's readiness.
-pub(super) async fn probe_seeded_data_dirs(seeds: &mut BTreeMap<u32, SeedPodView>, dial: &dyn Dial) {
+pub(super) async fn probe_seeded_data_dirs(
+    seeds: &mut BTreeMap<u32, SeedPodView>,
+    dial: &dyn Dial,
+) {
     let running = seeds.values_mut().filter(|seed| seed.pod.is_running_and_not_deleted());
     join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };

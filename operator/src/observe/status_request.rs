@@ -18,8 +18,10 @@ pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(
 pub(super) enum StatusError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     LoginRequired,
-    #[error("etcd rejects the username and password of the join Secret \
-         (spec.bootstrap.join.secretRef)")]
+    #[error(
+        "etcd rejects the username and password of the join Secret \
+         (spec.bootstrap.join.secretRef)"
+    )]
     LoginRejected,
     #[error(
         "the etcd login with the password from spec.bootstrap.join.secretRef timed out. The member \

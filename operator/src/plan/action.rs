@@ -235,15 +235,23 @@ impl fmt::Display for RestartReason {
         f.write_str(match self {
             Self::Outdated => "its template is outdated",
             Self::Requested => "a restart was requested by annotation",
-            Self::Fenced => "the member must stop because the annotation etcd.etcd.io/fenced lists it",
+            Self::Fenced => {
+                "the member must stop because the annotation etcd.etcd.io/fenced lists it"
+            }
             Self::Released => "the annotation etcd.etcd.io/fenced no longer lists the member",
             Self::EarlierMember => "the pod was created for an earlier member with the same name",
             Self::VolumeGone => "the pod's PVC was deleted before the pod started",
-            Self::ForceNewCluster => "the approved quorum recovery starts this member with force-new-cluster",
-            Self::RecoveryOver => "the quorum recovery is done, so etcd must now run without force-new-cluster",
+            Self::ForceNewCluster => {
+                "the approved quorum recovery starts this member with force-new-cluster"
+            }
+            Self::RecoveryOver => {
+                "the quorum recovery is done, so etcd must now run without force-new-cluster"
+            }
             Self::HeldBack => "its container was killed and is in restart back-off",
             Self::Stranded => "it is isolated from the other members",
-            Self::Standoff => "this member and another are deadlocked, each waiting for the other to start",
+            Self::Standoff => {
+                "this member and another are deadlocked, each waiting for the other to start"
+            }
             Self::Locked => "the member trusts only CAs whose private keys are lost",
             #[expect(deprecated)]
             Self::SecondCluster => "its member was removed, and serves an empty cluster of its own",
@@ -272,8 +280,11 @@ impl Action {
                 f.write_str("disarm the CORRUPT alarm, since all members have the same data")
             }
             DisarmAlarm { id } => {
-                write!(f, "disarm the CORRUPT alarm of member {id:x}, which was removed or is not \
-                     corrupt")
+                write!(
+                    f,
+                    "disarm the CORRUPT alarm of member {id:x}, which was removed or is not \
+                     corrupt"
+                )
             }
             Defragment { .. } => write!(f, "defragment the database of member {member}"),
             EnableDowngrade { to } => {

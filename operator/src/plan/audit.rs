@@ -38,13 +38,17 @@ pub enum AuditFinding {
     #[error("the plan restarts member {0} for a spec change while it is the leader")]
     LeaderRestarted(u32),
     /// The plan restarts a pod whose UID differs from the observed one.
-    #[error("the plan restarts member {0} by deleting a pod whose UID differs from the observed pod's")]
+    #[error(
+        "the plan restarts member {0} by deleting a pod whose UID differs from the observed pod's"
+    )]
     UnseenPod(u32),
     /// The plan promotes a learner although the responsive voters would not form a quorum afterwards.
     #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]
     Promotion { id: u64, left: usize, voters: usize },
     /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
-    #[error("the plan removes member {0:x} for data loss, but the member responds and has its volume")]
+    #[error(
+        "the plan removes member {0:x} for data loss, but the member responds and has its volume"
+    )]
     Unproven(u64),
     /// The plan removes a responsive member before its replacement has the data.
     #[error(

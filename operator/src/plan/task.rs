@@ -94,7 +94,10 @@ impl fmt::Display for Task {
                 write!(f, "create pod {pod} to archive writes for continuous backup")
             }
             Self::EndFollower { pod, .. } => {
-                write!(f, "delete pod {pod}: this continuous backup pod is outdated or no longer needed")
+                write!(
+                    f,
+                    "delete pod {pod}: this continuous backup pod is outdated or no longer needed"
+                )
             }
             Self::StopRestore { pod, .. } => {
                 write!(f, "delete pod {pod}: the restore is no longer requested")
@@ -104,8 +107,11 @@ impl fmt::Display for Task {
                 "create EtcdCluster {cluster}, to prove that EtcdBackup {backup} can be restored"
             ),
             Self::RefreshConfig { pod, .. } => {
-                write!(f, "annotate pod {pod}, so that the kubelet refreshes its etcd \
-                     configuration file")
+                write!(
+                    f,
+                    "annotate pod {pod}, so that the kubelet refreshes its etcd \
+                     configuration file"
+                )
             }
             Self::DiscardRestoredData { .. } => f.write_str(
                 "mark the restored data on the first member's PVC as unusable, because that data \
@@ -113,7 +119,10 @@ impl fmt::Display for Task {
             ),
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {
-                write!(f, "delete EtcdCluster {cluster}: the restore test that used it has finished")
+                write!(
+                    f,
+                    "delete EtcdCluster {cluster}: the restore test that used it has finished"
+                )
             }
             Self::CompareWithBackup(backup) => {
                 write!(f, "compare the restored keys with those of EtcdBackup {backup}")

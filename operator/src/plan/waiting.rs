@@ -370,7 +370,11 @@ impl Waiting {
                      the StatefulSet"
                 ),
             ),
-            Self::Stopping => ("Stopping", Step, message!("spec.size is 0, so the pods are stopping. Their volumes are kept")),
+            Self::Stopping => (
+                "Stopping",
+                Step,
+                message!("spec.size is 0, so the pods are stopping. Their volumes are kept"),
+            ),
             Self::ForeignMember { peer_urls } => (
                 "ForeignMember",
                 Fault,
@@ -387,9 +391,13 @@ impl Waiting {
                     "cannot join the cluster at {endpoints} yet (that cluster is unchanged): {why}"
                 ),
             ),
-            Self::Joining { cluster, others } => {
-                ("Joining", Step, message!("joining the existing etcd cluster {cluster:x}, whose members are {others}"))
-            }
+            Self::Joining { cluster, others } => (
+                "Joining",
+                Step,
+                message!(
+                    "joining the existing etcd cluster {cluster:x}, whose members are {others}"
+                ),
+            ),
             Self::OthersStay { others, word, votes: true, alone } => (
                 "OthersStay",
                 Step,
@@ -422,7 +430,11 @@ impl Waiting {
                      {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
                     parenthesized_suffix(trouble),
-                    if trouble.is_some() { command } else { "append /anyway to the remove-members annotation" }
+                    if trouble.is_some() {
+                        command
+                    } else {
+                        "append /anyway to the remove-members annotation"
+                    }
                 ),
             ),
             Self::OtherMembers { others, word } => (
@@ -470,8 +482,10 @@ impl Waiting {
             Self::VolumesNotTaken { name, why } => (
                 "EarlierClusterKept",
                 Fault,
-                message!("EtcdCluster {name} has not adopted the volumes of the earlier cluster \
-                     yet: {why}"),
+                message!(
+                    "EtcdCluster {name} has not adopted the volumes of the earlier cluster \
+                     yet: {why}"
+                ),
             ),
             Self::LoginRequired => (
                 "LoginRequired",

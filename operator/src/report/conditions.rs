@@ -300,7 +300,9 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
             "upgrade to the latest etcd patch release: the operator does not defragment this \
              version, because that may lose data"
         }
-        Defragmentation::Disabled => "defragment each member, after which the operator disarms the alarm",
+        Defragmentation::Disabled => {
+            "defragment each member, after which the operator disarms the alarm"
+        }
     };
     Some(format!(
         "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. \

@@ -84,12 +84,19 @@ fn in_progress_status(
             time: reached.time.map(|it| Time(truncate_to_seconds(it))),
             message: (!reached.skipped.is_empty()).then(|| {
                 let names = reached.skipped.join(", ");
-                format!("the backup store has no snapshot of {names}, so the restore used an older \
-                     backup and replayed the later writes from the continuous backup")
+                format!(
+                    "the backup store has no snapshot of {names}, so the restore used an older \
+                     backup and replayed the later writes from the continuous backup"
+                )
             }),
             ..restore
         },
         None if restore.revision.is_some() && pod.is_none() => restore,
-        None => RestoreStatus { message: plan.restore_failure.clone(), revision: None, time: None, ..restore },
+        None => RestoreStatus {
+            message: plan.restore_failure.clone(),
+            revision: None,
+            time: None,
+            ..restore
+        },
     }
 }

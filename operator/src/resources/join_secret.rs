@@ -30,7 +30,11 @@ pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
 }
 
 /// Adds the join credentials `copy` to the `rendered` TLS Secret. Sets obsolete keys of `live` to null to delete them.
-pub(crate) fn store_credentials(rendered: &mut Value, copy: &JoinCredentials, live: Option<&Secret>) {
+pub(crate) fn store_credentials(
+    rendered: &mut Value,
+    copy: &JoinCredentials,
+    live: Option<&Secret>,
+) {
     let bundle = |all: &[String]| (!all.is_empty()).then(|| all.concat());
     let (client, signer) = (copy.client.as_ref(), copy.cas.peer_signer.as_ref());
     let values = [

@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
-    client_certificates::{keep_client_certs_required, keep_client_certs_for_operator_login},
+    client_certificates::{keep_client_certs_for_operator_login, keep_client_certs_required},
     defaults::apply_defaults,
     validate_without_hash,
 };

@@ -78,8 +78,10 @@ pub(crate) fn resolve_valid_spec<'a>(
     }
     let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
-        true => ". The new spec asks for backup encryption, which the last valid spec lacks, so \
-             backups are suspended",
+        true => {
+            ". The new spec asks for backup encryption, which the last valid spec lacks, so \
+             backups are suspended"
+        }
         false => "",
     };
     Ok(LastValidSpec {

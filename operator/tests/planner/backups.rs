@@ -96,7 +96,7 @@ fn drill_result_is_recorded_before_its_cluster_is_deleted() {
     };
     assert_eq!((status.passed, status.backup.as_deref()), (Some(true), Some("b")));
     observed.backups.as_mut().expect("backups").drill = status.clone();
-    let end = "delete EtcdCluster demo-drill: its restore drill has finished";
+    let end = "delete EtcdCluster demo-drill: the restore test that used it has finished";
     assert_eq!(planned_tasks(&desired, &observed), [end]);
     // The user disables backups.
     observed.drill = Some(drill_cluster(NOW));
@@ -117,7 +117,7 @@ fn the_cluster_of_a_drill_is_compared_once_it_serves() {
         let (desired, mut observed) = read(sketch);
         observed.proves = Some("b".into());
         observed.status.backup = tells.then(BackupStatus::default);
-        let compare = "compare the keys with those of EtcdBackup b";
+        let compare = "compare the restored keys with those of EtcdBackup b";
         let expected: Vec<&str> = is_compared.then_some(compare).into_iter().collect();
         assert_eq!(planned_tasks(&desired, &observed), expected, "{sketch}");
     }
@@ -148,7 +148,7 @@ fn continuous_backup_runs_one_archiver_pod() {
         planned_tasks(&desired, &observed)
     };
     let make = "create pod demo-follow to archive writes for continuous backup";
-    let end = "delete pod demo-follow: this log archiver is outdated or no longer needed";
+    let end = "delete pod demo-follow: this continuous backup pod is outdated or no longer needed";
     assert_eq!(planned(HEALTHY_CLUSTER, None), [make]);
     assert_eq!(planned("want 3 on 3.5.21", None), [""; 0], "the cluster is not bootstrapped yet");
     assert_eq!(planned(HEALTHY_CLUSTER, Some(follower("now"))), [""; 0]);
@@ -182,7 +182,7 @@ fn archiver_that_cannot_resume_gets_one_full_backup() {
     assert_eq!(planned_tasks(&desired, &observed), [""; 0]);
     let latest = observed.backups.as_mut().and_then(|it| it.latest.as_mut()).expect("one");
     (latest.begun, latest.completed) = (None, Some(NOW));
-    let end = "delete pod demo-follow: this log archiver is outdated or no longer needed";
+    let end = "delete pod demo-follow: this continuous backup pod is outdated or no longer needed";
     assert_eq!(planned_tasks(&desired, &observed), [end], "a new pod avoids the restart backoff");
 }
 

@@ -45,7 +45,7 @@ fn databases_are_prepared_before_any_restart() {
     for database in observed.databases.values_mut() {
         database.back_to = "3.5.0".parse().ok();
     }
-    let waits = "downgrading from 3.6.17 to 3.5.36: 0 of 3 done, demo-2 is next once every database has the format of 3.5";
+    let waits = "downgrading from 3.6.17 to 3.5.36: 0 of 3 done, demo-2 is next once every member's database has the storage format of etcd 3.5";
     assert_eq!(describe_next_step(&desired, &observed), waits);
 }
 
@@ -78,7 +78,10 @@ fn no_member_is_restarted_onto_a_newer_database_format() {
     desired.downgrade = None;
     desired.version = "3.5.36".parse().expect("a version");
     let told = describe_next_step(&desired, &observed);
-    assert!(told.ends_with("once every database has the format of 3.5"), "{told}");
+    assert!(
+        told.ends_with("once every member's database has the storage format of etcd 3.5"),
+        "{told}"
+    );
 }
 
 #[test]

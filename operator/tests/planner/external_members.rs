@@ -34,7 +34,7 @@ fn growth_waits_for_an_external_voter_that_the_leader_does_not_reach() {
 fn a_dead_external_voter_is_removed_before_the_cluster_grows() {
     check(
         &format!("{EXTERNAL_VOTER_DOWN}\n dismiss etcd0"),
-        "2 pods, 2 configs, remove external member etcd0 (e0), as requested by the annotation",
+        "2 pods, 2 configs, remove external member etcd0 (e0), as requested by the remove-members annotation",
     );
 }
 

@@ -36,7 +36,7 @@ fn stop_config_is_written_before_the_pod_restarts() {
     let (desired, mut observed) = read(ONE_FENCED);
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec!["demo-1.yaml"], &None));
-    let expected = "3 pods, 3 configs, restart the pod of member 1: it is fenced by the annotation etcd.etcd.io/fenced and must stop";
+    let expected = "3 pods, 3 configs, restart the pod of member 1: the member must stop because the annotation etcd.etcd.io/fenced lists it";
     assert_eq!(print(&second), expected);
 }
 
@@ -124,7 +124,7 @@ fn fence_by_member_id_does_not_apply_to_a_replacement() {
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &second.action), (vec![], &None));
     let told = second.waiting.expect("a reason").to_string();
-    assert!(told.contains("it has been replaced by a member with another ID"), "{told}");
+    assert!(told.contains("the member with that ID has been replaced"), "{told}");
     desired.fenced = vec!["demo-1/xyz".to_owned()];
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!(stopped_config_files(&first), [""; 0]);
@@ -138,7 +138,10 @@ fn unfenced_member_restarts_even_without_quorum() {
         demo-0 leader
         demo-1 voter down dead says fenced crashes 6
         demo-2 voter";
-    check(released, "3 pods, 3 configs, restart the pod of member 1: it is no longer fenced");
+    check(
+        released,
+        "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer lists the member",
+    );
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
     let file = member_config::config_for_started_member(&desired, 1, 1);
     observed.config = Some([("demo-1.yaml".to_owned(), member_config::with_fence(&file))].into());
@@ -148,5 +151,7 @@ fn unfenced_member_restarts_even_without_quorum() {
     assert_eq!((stopped_config_files(&still), &still.action), (vec!["demo-1.yaml"], &None));
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec![], &None));
-    assert!(print(&second).contains("restart the pod of member 1: it is no longer fenced"));
+    assert!(print(&second).contains(
+        "restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer lists the member"
+    ));
 }

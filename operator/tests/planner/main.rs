@@ -184,7 +184,7 @@ fn a_learner_that_missed_its_deadline_is_removed() {
         "want 3 on 3.5.21
          demo-0 leader
          demo-1 learner old",
-        "2 pods, 2 configs, remove learner 1, which missed its deadline",
+        "2 pods, 2 configs, remove learner 1, which did not start or catch up in time",
     );
 }
 

@@ -45,7 +45,7 @@ fn external_members_keep_quorum_until_their_removal_is_approved() {
     );
     check(
         &format!("{complete}\n dismiss etcd1"),
-        "3 pods, 3 configs, remove external member etcd1 (e1), as requested by the annotation",
+        "3 pods, 3 configs, remove external member etcd1 (e1), as requested by the remove-members annotation",
     );
     let one = "want 1 on 3.5.21 bootstrapped
                guest
@@ -66,7 +66,7 @@ fn external_members_are_removed_after_the_join_and_leader_last() {
     check(&all, "3 pods, 3 configs, nothing to do; waits: OthersStay");
     check(
         &format!("{all}\n dismiss etcd0 etcd1 etcd2"),
-        "3 pods, 3 configs, remove external member etcd1 (e1), as requested by the annotation",
+        "3 pods, 3 configs, remove external member etcd1 (e1), as requested by the remove-members annotation",
     );
     check(
         "want 3 on 3.5.21 bootstrapped
@@ -92,7 +92,7 @@ fn dead_external_members_are_removed_before_the_join_completes() {
          demo-1 voter
          demo-2 learner
          dismiss etcd0 etcd1 etcd2",
-        "3 pods, 3 configs, remove external member etcd2 (e2), as requested by the annotation",
+        "3 pods, 3 configs, remove external member etcd2 (e2), as requested by the remove-members annotation",
     );
 }
 
@@ -179,7 +179,10 @@ fn a_learner_that_the_leader_does_not_reach_is_not_promoted() {
         )
     };
     check(&unreached("60s"), "1 pods, 1 configs, nothing to do; waits: LearnerStarting");
-    check(&unreached("600s"), "1 pods, 1 configs, remove learner 0, which missed its deadline");
+    check(
+        &unreached("600s"),
+        "1 pods, 1 configs, remove learner 0, which did not start or catch up in time",
+    );
 }
 
 #[test]
@@ -225,7 +228,7 @@ fn scale_to_zero_leaves_only_if_enough_external_voters_remain() {
     );
     check(
         &format!("want 0 on 3.5.21 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}\n claim 0"),
-        "0 pods, 0 configs, keep volume  of the former member 0, which may hold the only copy of some writes; when it is no longer needed, set its persistentVolumeReclaimPolicy to Delete",
+        "0 pods, 0 configs, keep volume  of the former member 0, because it may hold the only copy of some writes. When the PersistentVolume is no longer needed, set its persistentVolumeReclaimPolicy to Delete",
     );
 }
 

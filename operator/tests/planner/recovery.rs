@@ -36,7 +36,7 @@ fn what_is_lost_what_survives_and_what_helps_is_told() {
          demo-2 is lost (the volume with its data is gone); \
          demo-0 has its data (raft term 3, index 42). What to do: \
          if the other members cannot be brought back, recover from demo-0 alone. Writes that only \
-         the others had will be lost. To recover, run `kubectl annotate etcdcluster demo -n default --overwrite \
+         the other members had will be lost. To recover, run `kubectl annotate etcdcluster demo -n default --overwrite \
          etcd.etcd.io/recover-quorum=c/1`"
     );
 }
@@ -176,7 +176,7 @@ fn a_survivor_that_ran_before_is_restarted_once_its_configuration_is_there() {
     observed.pods.get_mut(&0).expect("a pod").started = Some(long_ago);
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),
-        "3 pods, 1 configs forced, restart the pod of member 0: it starts with force-new-cluster, as approved; waits: Recovering"
+        "3 pods, 1 configs forced, restart the pod of member 0: the approved quorum recovery starts this member with force-new-cluster; waits: Recovering"
     );
 }
 
@@ -201,7 +201,7 @@ fn who_runs_from_before_the_recovery_makes_room() {
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(
         print(&plan),
-        "3 pods, 1 configs forced, restart the pod of member 1: it belongs to an earlier member; waits: Recovering"
+        "3 pods, 1 configs forced, restart the pod of member 1: the pod was created for an earlier member with the same name; waits: Recovering"
     );
     assert_eq!(audit(&desired, &observed, &plan), []);
 }
@@ -223,7 +223,7 @@ fn the_recovery_is_counted_before_the_flag_goes() {
         "want 3 on 3.5.21 bootstrapped
          recovered 1
          demo-0 leader recovery-1 old",
-        "1 pods, 1 configs, restart the pod of member 0: it ran with force-new-cluster and must not start with it again",
+        "1 pods, 1 configs, restart the pod of member 0: the quorum recovery is done, so etcd must now run without force-new-cluster",
     );
 }
 

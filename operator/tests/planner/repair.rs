@@ -159,7 +159,7 @@ fn the_alarm_of_a_corrupt_member_that_has_left_is_disarmed() {
     }
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),
-        "3 pods, 3 configs, disarm the CORRUPT alarm of bee, whose cause is gone"
+        "3 pods, 3 configs, disarm the CORRUPT alarm of member bee, which was removed or is not corrupt"
     );
 }
 
@@ -286,7 +286,7 @@ fn a_first_member_whose_volume_went_before_it_ran_gets_another() {
     pod.created = Some(NOW - SignedDuration::from_secs(10));
     assert_eq!(
         plan_at(&observed),
-        "1 pods, 1 configs new, restart the pod of member 0: its volume was deleted before it started; waits: FirstMembersStarting"
+        "1 pods, 1 configs new, restart the pod of member 0: the pod's PVC was deleted before the pod started; waits: FirstMembersStarting"
     );
 }
 
@@ -382,7 +382,7 @@ fn a_learner_whose_pod_is_made_anew_over_and_over_misses_its_deadline_all_the_sa
          demo-0 leader
          demo-1 voter
          demo-2 learner since 400s",
-        "3 pods, 3 configs, remove learner 2, which missed its deadline",
+        "3 pods, 3 configs, remove learner 2, which did not start or catch up in time",
     );
 }
 
@@ -400,8 +400,7 @@ fn a_learner_that_took_itself_for_the_member_before_it_is_added_anew() {
         exit.message = "the member has been permanently removed from the cluster".into();
         print(&plan(&desired, &observed, NOW))
     };
-    let anew =
-        "3 pods, 3 configs, remove learner 2, which started with the ID of the previous member";
+    let anew = "3 pods, 3 configs, remove learner 2, which wrongly started with the ID of the member that it replaces";
     assert_eq!(planned("10s"), anew);
     assert_ne!(planned("0s"), anew, "the pod is that of the member before");
 }

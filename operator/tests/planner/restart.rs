@@ -20,7 +20,7 @@ fn a_pod_that_still_holds_the_volume_of_the_member_before_is_restarted() {
          demo-1 learner
          claim 1 gone
          demo-2 voter",
-        "3 pods, 3 configs, restart the pod of member 1: it belongs to an earlier member",
+        "3 pods, 3 configs, restart the pod of member 1: the pod was created for an earlier member with the same name",
     );
 }
 
@@ -35,7 +35,7 @@ fn a_pod_whose_volume_went_before_it_ran_is_restarted() {
     observed.claims.remove(&1);
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),
-        "3 pods, 3 configs, restart the pod of member 1: its volume was deleted before it started"
+        "3 pods, 3 configs, restart the pod of member 1: the pod's PVC was deleted before the pod started"
     );
 }
 
@@ -53,7 +53,7 @@ fn a_pod_without_a_member_does_not_stand_in_the_way_of_a_members() {
     let learner = "4 pods, 3 configs, add member 1 as learner";
     assert_eq!(line(&observed), learner, "both have a pod");
     observed.pods.remove(&3);
-    let restart = "restart the pod of member 1: its volume was deleted before it started";
+    let restart = "restart the pod of member 1: the pod's PVC was deleted before the pod started";
     assert_eq!(line(&observed), format!("4 pods, 3 configs, {restart}"));
 
     let (_, mut blind) = read(&format!("{sketch}\n membership unknown"));
@@ -77,7 +77,7 @@ fn a_pod_made_before_its_learner_had_a_file_is_restarted() {
          demo-0 leader
          demo-1 learner old says no-configuration
          demo-2 voter",
-        "3 pods, 3 configs, restart the pod of member 1: it belongs to an earlier member",
+        "3 pods, 3 configs, restart the pod of member 1: the pod was created for an earlier member with the same name",
     );
 }
 
@@ -163,7 +163,7 @@ fn a_kubelet_that_looked_before_the_volume_was_bound_is_made_to_look_again_once(
     );
     let pod = observed.pods.get_mut(&2).unwrap();
     (pod.node, pod.ip) = (Some("node-1".to_owned()), None);
-    let woken = "trigger a resync of the pod of member 2: its volume is bound now";
+    let woken = "make the kubelet retry the pod of member 2, now that its PVC is bound";
     let action = |observed: &Observed| plan(&desired, observed, NOW).action;
     assert_eq!(action(&observed).unwrap().to_string(), woken);
     let changed = |change: fn(&mut Observed)| {
@@ -189,7 +189,7 @@ fn members_that_wait_for_each_other_to_start_are_parted() {
         let action = plan(&desired, observed, NOW).action;
         action.map(|action| action.to_string())
     };
-    let parted = "restart the pod of member 3: it and another member wait for each other to start";
+    let parted = "restart the pod of member 3: this member and another are deadlocked, each waiting for the other to start";
     let mut running_for = |seconds: [i64; 2]| {
         for (ordinal, seconds) in (2..).zip(seconds) {
             let pod = observed.pods.get_mut(&ordinal).unwrap();

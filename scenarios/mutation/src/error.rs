@@ -21,14 +21,20 @@ pub enum Error {
     Results(#[from] serde_json::Error),
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),
-    #[error("no command passes, even on the unmutated code; run one of the test commands by hand to \
-         see why")]
+    #[error(
+        "no command passes, even on the unmutated code; run one of the test commands by hand to \
+         see why"
+    )]
     NoCommandPasses,
-    #[error("no command reaches a mutant (a mutated condition); rebuild after `mutation \
-         instrument`, and make sure that the test commands run the rebuilt binaries")]
+    #[error(
+        "no command reaches a mutant (a mutated condition); rebuild after `mutation \
+         instrument`, and make sure that the test commands run the rebuilt binaries"
+    )]
     NoMutantReached,
-    #[error("the command `{0}` was killed, so its result is unknown; rerun `mutation stage` with a \
-         lower --jobs")]
+    #[error(
+        "the command `{0}` was killed, so its result is unknown; rerun `mutation stage` with a \
+         lower --jobs"
+    )]
     Killed(String),
 }
 

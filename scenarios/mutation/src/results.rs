@@ -57,7 +57,8 @@ impl MutationResults {
             Some((stage, command)) => format!("caught by {stage}: {command}"),
             None if self.stages.iter().any(|it| it.reached.contains(&id)) => "survived".to_owned(),
             None => "survived; in every test command, the condition was not evaluated or already \
-                 had the forced value".to_owned(),
+                 had the forced value"
+                .to_owned(),
         }
     }
 }

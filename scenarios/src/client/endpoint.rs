@@ -94,8 +94,11 @@ impl EtcdEndpointConnector {
     }
 
     pub(super) async fn connect_with_secret(&self, secret: &str) -> Result<Client, String> {
-        let endpoint =
-            self.reported.lock().clone().ok_or("the EtcdCluster status has no client endpoint yet")?;
+        let endpoint = self
+            .reported
+            .lock()
+            .clone()
+            .ok_or("the EtcdCluster status has no client endpoint yet")?;
         let endpoint = ClientEndpoint { secret: Some(secret.to_owned()), ..endpoint };
         self.app_dialer.dial(&endpoint, &endpoint.host, endpoint.port).await
     }
@@ -131,9 +134,9 @@ impl Connector for EtcdEndpointConnector {
                     None => second.await,
                 }
             }),
-            (None, None) => {
-                Box::pin(async { Err("the EtcdCluster status has no client endpoint yet".to_owned()) })
-            }
+            (None, None) => Box::pin(async {
+                Err("the EtcdCluster status has no client endpoint yet".to_owned())
+            }),
         }
     }
 }

@@ -48,14 +48,21 @@ impl User {
         }
         let each: Vec<_> = hashes.iter().map(|(name, _, it)| format!("{name} {it:08x}")).collect();
         let differ = hashes.iter().any(|(_, _, hash)| hash != first);
-        Ok(differ.then(|| format!("the members' data differs: at revision {newest} the hashes are {}", each.join(", "))))
+        Ok(differ.then(|| {
+            format!(
+                "the members' data differs: at revision {newest} the hashes are {}",
+                each.join(", ")
+            )
+        }))
     }
 }
 
 /// Returns the member's revision. The read is linearizable, so the revision includes all earlier writes.
 async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
     let read = await_response(name, client.get("scenarios/barrier", None)).await?;
-    read.header().map(|it| it.revision()).ok_or_else(|| format!("member {name} returned no revision"))
+    read.header()
+        .map(|it| it.revision())
+        .ok_or_else(|| format!("member {name} returned no revision"))
 }
 
 async fn await_response<T>(

@@ -52,7 +52,8 @@ impl User {
         if !is_running {
             start_hanging_endpoint(kubernetes).await.map_err(|error| {
                 WorldOperationError::Host {
-                    doing: "the test server that simulates an unresponsive etcd endpoint".to_owned(),
+                    doing: "the test server that simulates an unresponsive etcd endpoint"
+                        .to_owned(),
                     why: error.to_string(),
                 }
             })?;

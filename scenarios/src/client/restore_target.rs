@@ -114,7 +114,9 @@ impl User {
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
-            return Ok(Some(format!("continuous backup is not running: status.backup.continuous is {status}")));
+            return Ok(Some(format!(
+                "continuous backup is not running: status.backup.continuous is {status}"
+            )));
         }
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
@@ -188,13 +190,17 @@ impl User {
             if !is_same {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
-                return Ok(Some(format!("key {key} is {is}, but at the restore target it was {was}")));
+                return Ok(Some(format!(
+                    "key {key} is {is}, but at the restore target it was {was}"
+                )));
             }
         }
         if let Some(key) = keys.keys().find(|key| exactly && !target.keys.contains_key(*key)) {
             let key = String::from_utf8_lossy(key);
-            return Ok(Some(format!("key {key} was written after the restore target, but still exists after the \
-                 restore")));
+            return Ok(Some(format!(
+                "key {key} was written after the restore target, but still exists after the \
+                 restore"
+            )));
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(

@@ -71,7 +71,12 @@ impl PlannerCoverage {
         [
             build_category_coverage("planner rules", &rules, &self.rules, &[]),
             build_category_coverage("actions", Action::NAMES, &self.actions, &[]),
-            build_category_coverage("waiting reasons", Waiting::NAMES, waiting, EXEMPT_WAITING_REASONS),
+            build_category_coverage(
+                "waiting reasons",
+                Waiting::NAMES,
+                waiting,
+                EXEMPT_WAITING_REASONS,
+            ),
         ]
     }
 

@@ -32,7 +32,9 @@ const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
-    if !random.random_bool(NEIGHBOURS_PROBABILITY) || scenario.instructions().any(installs_older_crd) {
+    if !random.random_bool(NEIGHBOURS_PROBABILITY)
+        || scenario.instructions().any(installs_older_crd)
+    {
         return scenario;
     }
     let lines = match random.random_range(0..4) {

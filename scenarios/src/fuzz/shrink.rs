@@ -94,7 +94,9 @@ impl Shrinker<'_> {
         self.try_edit(|scenario| {
             scenario.traffic = None;
             scenario.finally.retain(|it| *it != Expectation::WritesReadable);
-            remove_instructions_if(scenario, |it| *it == Instruction::Expect(Expectation::WritesReadable));
+            remove_instructions_if(scenario, |it| {
+                *it == Instruction::Expect(Expectation::WritesReadable)
+            });
         });
     }
 
@@ -165,7 +167,10 @@ fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
     remove_instructions_if(scenario, |it| state.apply_instruction(it).is_err());
 }
 
-fn remove_instructions_if(scenario: &mut Scenario, mut is_removed: impl FnMut(&Instruction) -> bool) {
+fn remove_instructions_if(
+    scenario: &mut Scenario,
+    mut is_removed: impl FnMut(&Instruction) -> bool,
+) {
     for step in &mut scenario.steps {
         step.instructions.retain(|it| !is_removed(it));
     }
@@ -174,7 +179,9 @@ fn remove_instructions_if(scenario: &mut Scenario, mut is_removed: impl FnMut(&I
 /// Removes the instructions in `range`, where indices run across all steps.
 fn remove_instruction_range(scenario: &mut Scenario, range: Range<usize>) {
     let mut indexes = 0_usize..;
-    remove_instructions_if(scenario, |_| indexes.next().is_some_and(|index| range.contains(&index)));
+    remove_instructions_if(scenario, |_| {
+        indexes.next().is_some_and(|index| range.contains(&index))
+    });
 }
 
 /// Sets the cluster's initial size. Also updates the member count in each expectation that comes before the first

@@ -114,7 +114,9 @@ impl ScenarioRun<'_> {
             let missing = match last_passed_drill_time(observed) {
                 Some(now) if Some(&now) != before.as_ref() => return Ok(()),
                 Some(last) => format!("no drill (restore test) has passed since {last}"),
-                None => "no drill (restore test) has finished yet, or the last one failed".to_owned(),
+                None => {
+                    "no drill (restore test) has finished yet, or the last one failed".to_owned()
+                }
             };
             Err(format!("{missing}; {}", describe_conditions(observed)))
         };
@@ -292,8 +294,11 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(no_longer_holds_failure(expectation, "the volumes were deleted together with the \
-                     cluster"));
+                return Err(no_longer_holds_failure(
+                    expectation,
+                    "the volumes were deleted together with the \
+                     cluster",
+                ));
             }
             if too_much.is_empty() {
                 return Ok(());

@@ -115,7 +115,8 @@ impl FaultSchedule {
         let Some(span) = fault.duration() else { return false };
         let known = self.lasting.iter_mut().find(|it| {
             it.fault.has_same_kind_and_strength(fault)
-                && fault_target_key(&it.fault, it.victim.as_ref()) == fault_target_key(fault, victim)
+                && fault_target_key(&it.fault, it.victim.as_ref())
+                    == fault_target_key(fault, victim)
         });
         let Some(known) = known else { return false };
         known.until = known.until.max(now + span.duration());
@@ -220,7 +221,10 @@ fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Optio
 }
 
 /// Returns the next occurrence of a repeating fault that has just fired, if any.
-fn next_occurrence(came: ScheduledFault, now: Duration) -> Option<(FaultStartCondition, ScheduledFault)> {
+fn next_occurrence(
+    came: ScheduledFault,
+    now: Duration,
+) -> Option<(FaultStartCondition, ScheduledFault)> {
     let FaultTrigger::Every(span, times) = came.trigger else { return None };
     let at = now + span.duration();
     let trigger = match times {

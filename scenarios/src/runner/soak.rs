@@ -84,8 +84,10 @@ impl ScenarioRun<'_> {
         }
         self.ended_histories.fail_if_undecided()?;
         if let Err(why) = self.user.delete_keys_of_client_history(self.histories).await {
-            self.add_timeline_note(format!("failed to delete the keys that the test clients wrote earlier in the \
-                 soak run: {why}"));
+            self.add_timeline_note(format!(
+                "failed to delete the keys that the test clients wrote earlier in the \
+                 soak run: {why}"
+            ));
         }
         if let Err(why) = self.user.compact_etcd().await {
             self.add_timeline_note(format!("failed to compact etcd: {why}"));

@@ -18,8 +18,10 @@ impl ScenarioRun<'_> {
                 stopped.category = self.failure_category(expectation, stopped.verdict);
             }
             for fault in self.faults.pending_faults() {
-                self.add_timeline_note(format!("the fault `{fault}` had not triggered yet when the expectation \
-                     failed"));
+                self.add_timeline_note(format!(
+                    "the fault `{fault}` had not triggered yet when the expectation \
+                     failed"
+                ));
             }
             return Err(stopped);
         }

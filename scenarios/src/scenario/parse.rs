@@ -169,9 +169,10 @@ impl<'a> ScenarioParser<'a> {
             Statement::OwnedPodsOnly => self.surroundings.installed.owned_pods_only = true,
             Statement::Environment(setting) => {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
-                    let why =
-                        format!("this setting is given twice (an earlier line says `{earlier}`); \
-                             remove one of the two lines");
+                    let why = format!(
+                        "this setting is given twice (an earlier line says `{earlier}`); \
+                             remove one of the two lines"
+                    );
                     self.add_line_error(line, why);
                 }
             }

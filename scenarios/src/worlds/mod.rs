@@ -160,8 +160,11 @@ pub fn prepare_with_operator(
 
 #[cfg(not(target_os = "linux"))]
 fn prepare_process(_: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
-    Err(WorldSetupError("`--world process` requires Linux namespaces; on this system, use `--world sim` or \
-         `--world kube`".to_owned()))
+    Err(WorldSetupError(
+        "`--world process` requires Linux namespaces; on this system, use `--world sim` or \
+         `--world kube`"
+            .to_owned(),
+    ))
 }
 
 impl PreparedWorld {

@@ -13,7 +13,9 @@ pub(super) fn enforce_shipped_roles(world: &World) -> Result<(), WorldSetupError
         let text = include_str!("../../../kind-config/operator/operator.yaml");
         run_with_fixed_entropy(|| serde_saphyr::from_multiple(text).map_err(|why| why.to_string()))
     });
-    let manifest = MANIFEST.as_ref().map_err(|why| world_setup_error("parse the operator's RBAC roles", why))?;
+    let manifest = MANIFEST
+        .as_ref()
+        .map_err(|why| world_setup_error("parse the operator's RBAC roles", why))?;
     let enforced = world.enforce_operator_roles(manifest, LEASE_NAMESPACE);
     enforced.map_err(|why| world_setup_error("install the operator's RBAC roles", why))
 }

@@ -130,7 +130,9 @@ impl SimulatedWorld {
         let recorder = Arc::new(recorder.with_adapter(request.adapter.clone()));
         let operator = start(recorder.clone()).await?;
         let host = kubernetes.net().add_host("user");
-        let host = host.map_err(|error| world_setup_error("create the simulated host for the test clients", error))?;
+        let host = host.map_err(|error| {
+            world_setup_error("create the simulated host for the test clients", error)
+        })?;
         let counter = CallCounter::default();
         let kube = kubernetes.client_with_own_api_server(host, "user", &counter).await;
         let kube =

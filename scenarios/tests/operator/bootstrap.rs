@@ -141,7 +141,7 @@ fn lowering_the_size_unblocks_a_bootstrap_that_has_no_majority() {
     simulate(7, async |simulation| {
         let stage = Stage::set(&simulation).await;
         stage.create_with(one_member_per_node_spec(7)).await;
-        wait_for_degraded_message(&stage, "3 of 7 volumes are seeded").await;
+        wait_for_degraded_message(&stage, "3 of 7 volumes are initialized").await;
         stage.scale(3).await;
         stage.until_settled(3).await;
         stage.put(0, "key", "value").await;

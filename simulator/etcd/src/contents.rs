@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        disk::{DataDirIdentity, DataDirHandle},
+        disk::{DataDirHandle, DataDirIdentity},
         raft_log::LogWrite,
     };
 

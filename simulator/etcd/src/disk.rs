@@ -284,7 +284,8 @@ mod tests {
         let disk = Disk::new();
         let disks = BTreeMap::from([("/var/lib/et".to_owned(), disk.clone())]);
         let identity = Some(DataDirIdentity { member: 1, cluster: 2 });
-        DataDirHandle::locate(&disks, "/var/lib/etcd").create(DataDir { identity, ..DataDir::default() });
+        DataDirHandle::locate(&disks, "/var/lib/etcd")
+            .create(DataDir { identity, ..DataDir::default() });
         assert!(disk.has_no_wal());
     }
 

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     bootstrap::initial_members,
-    disk::{DataDir, DataDirIdentity, DataDirHandle, Disk},
+    disk::{DataDir, DataDirHandle, DataDirIdentity, Disk},
     identity::cluster_id,
     member::encode_snapshot,
     membership::Membership,

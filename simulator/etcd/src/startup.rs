@@ -18,7 +18,7 @@ use super::{
     disk::{DataDir, DataDirHandle},
     failure::Failure,
     first_start::create_initial_data_dir,
-    member::{MemberStartInputs, Member},
+    member::{Member, MemberStartInputs},
     peers::{self, Peers},
     process::{LogLevel, Process},
     server::Server,
@@ -130,7 +130,9 @@ async fn start_server(
     let client_ports = bind_listeners(process, &config.listen_client).await?;
     let (data, is_first) = open_data_dir(process, &config, version, &dir).await?;
     let Some(identity) = data.identity else {
-        return Err(format!("data directory {} has no member ID or cluster ID", config.data_dir).into());
+        return Err(
+            format!("data directory {} has no member ID or cluster ID", config.data_dir).into()
+        );
     };
     let state = replay(&data, version.quirks(), config.max_learners);
     check_cluster_version(state.cluster_version.as_deref(), version)?;
@@ -142,7 +144,8 @@ async fn start_server(
     process.trace(format_args!("is member {id:x} of cluster {cluster:x}"));
     let (unix_millis, remotes) = (process.unix_millis(), data.remotes.clone());
     let dial_timeout = config.peer_dial_timeout();
-    let inputs = MemberStartInputs { id, version, config, seed, unix_millis, dir, data, is_first, state };
+    let inputs =
+        MemberStartInputs { id, version, config, seed, unix_millis, dir, data, is_first, state };
     let member = Member::start(inputs, process.now());
     let peers = Peers::new(Arc::clone(process), id, cluster, remotes, dial_timeout);
     let server = Server::new(Arc::clone(process), member, peers);

@@ -26,7 +26,9 @@ impl Url {
         let text = text.trim();
         let rest = match text.split_once("://") {
             Some(("http" | "https", rest)) => rest,
-            Some(("unix" | "unixs", _)) => return Err(InvalidUrl(format!("not modelled: the Unix socket URL {text}"))),
+            Some(("unix" | "unixs", _)) => {
+                return Err(InvalidUrl(format!("not modelled: the Unix socket URL {text}")));
+            }
             _ => {
                 let why = format!("URL scheme must be http, https, unix, or unixs: {text}");
                 return Err(InvalidUrl(why));

@@ -123,7 +123,10 @@ async fn run_etcdutl(program: &ContainerLaunchSpec) -> Result<(), String> {
         return Ok(());
     }
     let [_, snapshot, restore, file, arguments @ ..] = program.argv.as_slice() else {
-        return Err("not modelled: etcdutl commands other than `version` and `snapshot restore FILE`".to_owned());
+        return Err(
+            "not modelled: etcdutl commands other than `version` and `snapshot restore FILE`"
+                .to_owned(),
+        );
     };
     if (snapshot.as_str(), restore.as_str()) != ("snapshot", "restore") {
         return Err(format!("not modelled: etcdutl {snapshot} {restore}"));

@@ -46,10 +46,16 @@ impl RuntimeState {
         let is_sidecar = matches!(stand_in, Some(ImageSubstitute::Idles));
         let process: Box<dyn Process> = match stand_in {
             Some(ImageSubstitute::Idles) => Box::new(IdleSidecar::default()),
-            _ if is_busy => return Err(failed("not modelled: several containers running at the same time in one pod")),
+            _ if is_busy => {
+                return Err(failed(
+                    "not modelled: several containers running at the same time in one pod",
+                ));
+            }
             Some(ImageSubstitute::Prepares(_)) if has_data => {
-                return Err(failed("not modelled: mounting a PersistentVolume in a container whose \
-                    image the simulator replaces with a script"));
+                return Err(failed(
+                    "not modelled: mounting a PersistentVolume in a container whose \
+                    image the simulator replaces with a script",
+                ));
             }
             Some(ImageSubstitute::Prepares(images)) => images.start(start)?,
             None => self.images.start(start)?,

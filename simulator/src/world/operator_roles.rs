@@ -10,7 +10,9 @@ use crate::kubernetes::object::Meta;
 
 /// The manifest has no ServiceAccount for the operator to run as.
 #[derive(Debug, thiserror::Error)]
-#[error("enforce the operator's RBAC roles: the operator's manifest has no ServiceAccount; add one")]
+#[error(
+    "enforce the operator's RBAC roles: the operator's manifest has no ServiceAccount; add one"
+)]
 pub struct MissingServiceAccount;
 
 impl World {

@@ -26,8 +26,10 @@ use WatchOrAnnotateError::{Annotate, TimedOut, Watch};
 enum RestoreRequestError {
     #[error("a restore is already running, so no new one was requested; wait until it ends")]
     AlreadyRunning,
-    #[error("no restore was requested: the etcd cluster ID has changed since this command started, \
-         possibly because of another restore. Check the cluster with `kubectl etcd status`")]
+    #[error(
+        "no restore was requested: the etcd cluster ID has changed since this command started, \
+         possibly because of another restore. Check the cluster with `kubectl etcd status`"
+    )]
     ClusterReplaced,
     #[error("the EtcdCluster was deleted")]
     Deleted,

@@ -120,8 +120,10 @@ impl LogWriter {
     ) -> Result<(), ArchiverError> {
         let (last, known) = (self.last_revision(), self.history);
         if history != known {
-            let what = format!("the cluster's history ID (which changes with each restore or \
-                 recovery) is {history}, but the log's is {known}");
+            let what = format!(
+                "the cluster's history ID (which changes with each restore or \
+                 recovery) is {history}, but the log's is {known}"
+            );
             return Err(ArchiverError::OtherHistory(what));
         }
         if revision < last {
@@ -162,7 +164,8 @@ impl LogWriter {
             let Some(revision) = writes.first().map(|it| it.kv.mod_revision) else { continue };
             let last = self.last_revision();
             if revision == last && !self.matches_last_revision(&writes) {
-                let what = format!("the cluster's writes at revision {last} differ from those in the log");
+                let what =
+                    format!("the cluster's writes at revision {last} differ from those in the log");
                 return Err(ArchiverError::OtherHistory(what));
             }
             if revision <= last {

@@ -165,7 +165,9 @@ impl LogArchiver<'_> {
             Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
                 if self.needs_fragments =>
             {
-                Some("the next revision is too large for etcd to send before the timeout".to_owned())
+                Some(
+                    "the next revision is too large for etcd to send before the timeout".to_owned(),
+                )
             }
             _ => None,
         };

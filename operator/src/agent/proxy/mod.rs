@@ -105,9 +105,13 @@ impl ProxyRules {
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidProxy {
     /// The value is not a URL.
-    #[error("environment variable {0} is not a valid proxy URL: use a URL such as http://proxy.example.org:3128")]
+    #[error(
+        "environment variable {0} is not a valid proxy URL: use a URL such as http://proxy.example.org:3128"
+    )]
     NoAddress(&'static str, #[source] InvalidUri),
-    #[error("environment variable {0} has the unsupported proxy scheme {1}: use http, https or socks5")]
+    #[error(
+        "environment variable {0} has the unsupported proxy scheme {1}: use http, https or socks5"
+    )]
     Scheme(&'static str, String),
 }
 

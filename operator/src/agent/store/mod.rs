@@ -138,7 +138,9 @@ const CONFIGURATION_HINTS: [(&str, &str); 5] = [
 pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
     match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
-        Some((_, advice)) => format!("{advice} in the store configuration to fix this error: {message}"),
+        Some((_, advice)) => {
+            format!("{advice} in the store configuration to fix this error: {message}")
+        }
         None => message,
     }
 }

@@ -193,8 +193,11 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let value = |name| flag_value(flags, name);
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
-        return Some("enable-lease-checkpoint-persist needs enable-lease-checkpoint: set both flags \
-             to true".to_owned());
+        return Some(
+            "enable-lease-checkpoint-persist needs enable-lease-checkpoint: set both flags \
+             to true"
+                .to_owned(),
+        );
     }
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
     if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {

@@ -354,8 +354,7 @@ impl BackupContext {
         let spare = self.drill_backup_protection_args(cluster, &identity).await?;
         let backups = self.namespaced_api(&identity.namespace);
         let preflight = arguments::restore_preflight_args(backup, &backups).await;
-        let preflight =
-            preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
+        let preflight = preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {
@@ -402,7 +401,8 @@ impl BackupContext {
         }
         let clusters: Api<EtcdCluster> = self.namespaced_api(&identity.namespace);
         let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
-        let drill = drill.map_err(wrap_kube_error("read the EtcdCluster of the drill (restore test)"))?;
+        let drill =
+            drill.map_err(wrap_kube_error("read the EtcdCluster of the drill (restore test)"))?;
         let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
         Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
     }
@@ -430,7 +430,9 @@ impl BackupContext {
         match backups.patch(&backup.name_any(), &params, &patch).await {
             Ok(noted) => Ok(Arc::new(noted)),
             Err(kube::Error::Api(answer)) if [403, 404].contains(&answer.code) => Ok(backup),
-            Err(error) => Err(wrap_kube_error("annotate the EtcdBackup with its request time")(error)),
+            Err(error) => {
+                Err(wrap_kube_error("annotate the EtcdBackup with its request time")(error))
+            }
         }
     }
 

@@ -36,7 +36,8 @@ pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> Agen
     if is_pending && cluster.is_some_and(|it| recovery_count(it) > recorded) {
         let message =
             "the backup pod is outdated, because the cluster went through a quorum recovery while \
-             the pod was pending".to_owned();
+             the pod was pending"
+                .to_owned();
         view.state = AgentState::Failed { message, finished: view.created };
     }
     view

@@ -267,11 +267,18 @@ impl CertificateReconciler<'_> {
         let name = self.desired.identity.tls_secret_name();
         let kept = self.get_object_owned_by_cluster::<Secret>(&name).await?;
         let in_use = kept.as_ref().and_then(render::read_active_certificates);
-        let missing = || format!("Secret {name} is missing or damaged, and the operator does not \
-             recreate it while the cluster is paused");
+        let missing = || {
+            format!(
+                "Secret {name} is missing or damaged, and the operator does not \
+             recreate it while the cluster is paused"
+            )
+        };
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
         let copy = kept.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
-        Ok((self.build_certificates(&in_use, &copy, None, BTreeSet::new())?, CertStability::Unsettled))
+        Ok((
+            self.build_certificates(&in_use, &copy, None, BTreeSet::new())?,
+            CertStability::Unsettled,
+        ))
     }
 
     /// Advances the rotation by one step. Returns the certificates, and how soon they need another reconcile.

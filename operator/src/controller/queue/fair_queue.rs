@@ -186,11 +186,14 @@ impl FairQueue {
         next: Option<(Duration, Priority)>,
         now: Instant,
     ) {
-        let Some(QueueEntryState::Running { priority, again }) = self.clusters.remove(key) else { return };
+        let Some(QueueEntryState::Running { priority, again }) = self.clusters.remove(key) else {
+            return;
+        };
         self.running.remove(priority);
         self.update_namespace(&key.0, |queue| queue.running.remove(priority));
         if let Some((delay, priority)) = next {
-            self.clusters.insert(key.clone(), QueueEntryState::Scheduled { at: now + delay, priority });
+            self.clusters
+                .insert(key.clone(), QueueEntryState::Scheduled { at: now + delay, priority });
             self.timers.insert((now + delay, key.clone()));
         } else if let Some(count) = self.counts.remove(&key.0).filter(|count| *count > 1) {
             self.counts.insert(key.0.clone(), count - 1);

@@ -141,7 +141,9 @@ impl Shard {
         match (holder == own, is_selected) {
             (true, true) if !is_releasing => Ownership::Manage,
             (true, _) => Ownership::Release,
-            (false, false) if holder == NO_SHARD_LEASE || holder == unsharded => Ownership::Unmanaged,
+            (false, false) if holder == NO_SHARD_LEASE || holder == unsharded => {
+                Ownership::Unmanaged
+            }
             (false, false) => Ownership::Ignore,
             (false, true) if holder == NO_SHARD_LEASE => Ownership::Claim,
             (false, true) => Ownership::AwaitRelease(holder.to_owned()),

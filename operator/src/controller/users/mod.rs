@@ -135,8 +135,11 @@ impl ReconcileRound<'_> {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation
         };
-        let condition = UserCondition::not_ready("ClusterPaused", "the cluster is paused, so \
-             changes to this EtcdUser are not applied yet");
+        let condition = UserCondition::not_ready(
+            "ClusterPaused",
+            "the cluster is paused, so \
+             changes to this EtcdUser are not applied yet",
+        );
         for user in users.iter().filter(has_changed) {
             write_user_status(self.context, user, &condition).await?;
         }
@@ -177,7 +180,9 @@ impl ReconcileRound<'_> {
         all_require: bool,
     ) -> Result<Result<UserSyncOutcome, String>, ReconcileFailed> {
         let voters = observed.responding_voters();
-        let Some((pod, _)) = voters.first() else { return Ok(Err("no voting member is responding".to_owned())) };
+        let Some((pod, _)) = voters.first() else {
+            return Ok(Err("no voting member is responding".to_owned()));
+        };
         let dial = self.context.backend.etcd.as_ref();
         let member = match self.connections.connect_to_pod(dial, pod).await {
             Ok(member) => member,

@@ -140,8 +140,8 @@ pub(super) fn watch_backups(
     let (store, mut writer) =
         IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
-    let backups =
-        watches.custom_resource_events::<EtcdBackup>(CacheNeed::Optional).filter_map(move |event| {
+    let backups = watches.custom_resource_events::<EtcdBackup>(CacheNeed::Optional).filter_map(
+        move |event| {
             latest.apply_event(&event);
             let event = event.modify(|backup| {
                 policy.enforce_on_backup(backup);
@@ -158,7 +158,8 @@ pub(super) fn watch_backups(
                 queue.request(&cluster, Priority::Background);
             }
             ready(if matches!(event, Event::Delete(_)) { None } else { into_object(event) })
-        });
+        },
+    );
     BackupWatches { backups: backups.boxed(), store, pods: pods.boxed(), pod_store }
 }
 
@@ -220,16 +221,20 @@ impl<'a> WatchBuilder<'a> {
         let (mut triggers, policy) =
             (ReconcileTriggers::for_edits(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
-        let events = self.custom_resource_events::<EtcdCluster>(CacheNeed::Required).map(move |event| {
-            let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
-            let before = writer.apply(&event);
-            let is_deleted = matches!(event, Event::Delete(_));
-            triggers.on_event(&event, |after| match before.filter(|_| !is_deleted) {
-                Some(before) if !needs_reconcile(&before, after) => Vec::new(),
-                // The temporary cluster of a drill (restore test) changes shards together with this cluster.
-                _ => [cluster_key(after)].into_iter().chain(find_drill_cluster(after, &cached)).collect(),
+        let events =
+            self.custom_resource_events::<EtcdCluster>(CacheNeed::Required).map(move |event| {
+                let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
+                let before = writer.apply(&event);
+                let is_deleted = matches!(event, Event::Delete(_));
+                triggers.on_event(&event, |after| match before.filter(|_| !is_deleted) {
+                    Some(before) if !needs_reconcile(&before, after) => Vec::new(),
+                    // The temporary cluster of a drill (restore test) changes shards together with this cluster.
+                    _ => [cluster_key(after)]
+                        .into_iter()
+                        .chain(find_drill_cluster(after, &cached))
+                        .collect(),
+                });
             });
-        });
         self.streams.push(events.boxed());
         store
     }
@@ -237,23 +242,25 @@ impl<'a> WatchBuilder<'a> {
     fn watch_users(&mut self) -> IndexedStore<EtcdUser> {
         let (store, mut writer) = IndexedStore::with_writer(cluster_of_user);
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events = self.custom_resource_events::<EtcdUser>(CacheNeed::Optional).map(move |event| {
-            let event = event.modify(trim::fill_empty_cluster_ref);
-            writer.apply(&event);
-            triggers.on_event(&event, |user| {
-                // A user that moves to another cluster affects both clusters.
-                let left = user.status.as_ref().and_then(|status| status.cluster.clone());
-                let namespace = user.namespace().unwrap_or_default();
-                let names = [cluster_of_user(user)].into_iter().chain(left);
-                names.map(move |name| (namespace.clone(), name))
+        let events =
+            self.custom_resource_events::<EtcdUser>(CacheNeed::Optional).map(move |event| {
+                let event = event.modify(trim::fill_empty_cluster_ref);
+                writer.apply(&event);
+                triggers.on_event(&event, |user| {
+                    // A user that moves to another cluster affects both clusters.
+                    let left = user.status.as_ref().and_then(|status| status.cluster.clone());
+                    let namespace = user.namespace().unwrap_or_default();
+                    let names = [cluster_of_user(user)].into_iter().chain(left);
+                    names.map(move |name| (namespace.clone(), name))
+                });
             });
-        });
         self.streams.push(events.boxed());
         store
     }
 
     fn watch_secrets(&mut self) -> SecretVersions {
-        let (versions, mut triggers) = (SecretVersions::default(), ReconcileTriggers::new(&self.queue));
+        let (versions, mut triggers) =
+            (SecretVersions::default(), ReconcileTriggers::new(&self.queue));
         let config =
             watcher::Config::default().page_size(METADATA_PAGE_SIZE).labels(MANAGED_BY_SELECTOR);
         let api = api_for_watched_namespace::<PartialObjectMeta<Secret>>(self.client, self.options);
@@ -282,8 +289,8 @@ impl<'a> WatchBuilder<'a> {
         let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
         let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events =
-            watch_events(api, config, CacheNeed::Required, &self.options.metrics).map(move |event| {
+        let events = watch_events(api, config, CacheNeed::Required, &self.options.metrics).map(
+            move |event| {
                 let event = event.modify(|it| {
                     it.metadata = kube::api::ObjectMeta {
                         name: it.metadata.name.take(),
@@ -295,7 +302,8 @@ impl<'a> WatchBuilder<'a> {
                     let clusters = clusters.objects_in_group(&namespace.name_any(), "");
                     clusters.into_iter().map(|it| cluster_key(&it))
                 });
-            });
+            },
+        );
         self.streams.push(events.boxed());
         Some(store)
     }
@@ -318,7 +326,8 @@ impl<'a> WatchBuilder<'a> {
         mut update_cache: impl FnMut(&Event<CompressedObject<K>>) + Send + 'static,
         on_change: impl Fn(ClusterKey) + Send + 'static,
     ) {
-        let (packer, mut triggers) = (ObjectCompressor::default(), ReconcileTriggers::new(&self.queue));
+        let (packer, mut triggers) =
+            (ObjectCompressor::default(), ReconcileTriggers::new(&self.queue));
         let config =
             paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
         let events = self.events::<K>(config, need).map(move |event| {

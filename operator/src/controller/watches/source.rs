@@ -76,7 +76,8 @@ where
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
             let is_unavailable = matches!(status_code(failed), Some(403 | 404));
-            is_excused = need == CacheNeed::Shortcut || need == CacheNeed::Optional && is_unavailable;
+            is_excused =
+                need == CacheNeed::Shortcut || need == CacheNeed::Optional && is_unavailable;
             sync.set_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };

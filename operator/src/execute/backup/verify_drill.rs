@@ -44,7 +44,12 @@ impl Executor<'_> {
             debug!(cluster, backup, why, "cannot verify the data of the drill (restore test) yet")
         });
         let found = found.ok()?;
-        info!(cluster, backup, ?found, "compared the data of the drill (restore test) with the backup");
+        info!(
+            cluster,
+            backup,
+            ?found,
+            "compared the data of the drill (restore test) with the backup"
+        );
         let result = match found {
             DrillHashComparison::Same => Ok(None),
             DrillHashComparison::Unknown(why) => Ok(Some(why)),

@@ -28,7 +28,9 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     let doomed = observed.left.iter().find(|(_, it)| it.terminating || it.owned);
     if let Some((ordinal, _)) = doomed {
         let claim = identity.pvc_name(*ordinal);
-        return Some(format!("PVC {claim} is about to be deleted together with the earlier cluster"));
+        return Some(format!(
+            "PVC {claim} is about to be deleted together with the earlier cluster"
+        ));
     }
     let annotated = observed.left.values().filter(|it| it.data_of.is_some()).count();
     for (ordinal, claim) in &observed.left {

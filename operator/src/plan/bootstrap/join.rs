@@ -145,8 +145,11 @@ fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
     let target = desired.version;
     let differs = runs.is_later_minor_than(target) || target.is_later_minor_than(runs);
     differs.then(|| {
-        format!("runs etcd {runs}, and new members must run the same minor version. Set \
-             spec.version to a release of {}.{}", runs.major, runs.minor)
+        format!(
+            "runs etcd {runs}, and new members must run the same minor version. Set \
+             spec.version to a release of {}.{}",
+            runs.major, runs.minor
+        )
     })
 }
 

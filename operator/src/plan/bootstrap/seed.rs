@@ -72,10 +72,15 @@ impl fmt::Display for SeedStep {
                 "create the PVCs of {} initial members, and seed pods to initialize them",
                 cluster.members
             ),
-            Self::Resync { ordinal } => write!(f, "make the kubelet retry the pod that initializes the volume of member {ordinal}"),
+            Self::Resync { ordinal } => write!(
+                f,
+                "make the kubelet retry the pod that initializes the volume of member {ordinal}"
+            ),
             Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
             Self::Record { .. } => f.write_str("record the cluster ID and the initial members"),
-            Self::Delete { pods, .. } => write!(f, "delete {} seed pods (the pods that initialize the volumes)", pods.len()),
+            Self::Delete { pods, .. } => {
+                write!(f, "delete {} seed pods (the pods that initialize the volumes)", pods.len())
+            }
         }
     }
 }

@@ -21,7 +21,9 @@ use crate::{
 
 /// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
 pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
-    let Some((ordinal, member)) = next_voter_to_replace(cluster) else { return RuleOutcome::Settled };
+    let Some((ordinal, member)) = next_voter_to_replace(cluster) else {
+        return RuleOutcome::Settled;
+    };
     // Let a joining learner finish first.
     if cluster.has_learners() {
         return RuleOutcome::Settled;

@@ -69,8 +69,10 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     let mut ours = cluster.voters();
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let reason = cluster.unhealthy_reason(voter.id);
-        let why = format!("{reason}. The removal of external member {name} waits until all managed \
-             voters are healthy");
+        let why = format!(
+            "{reason}. The removal of external member {name} waits until all managed \
+             voters are healthy"
+        );
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }

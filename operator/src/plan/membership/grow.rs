@@ -118,7 +118,10 @@ fn learner_unreachable_reason(
     let external_leader = cluster.others.iter().find(|it| Some(it.id) == cluster.observed.leader());
     if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
         let name = cluster.member_name(leader.id);
-        return Some(format!("the leader is the external member {name}, and {}", join::NEEDS_METRICS_MESSAGE));
+        return Some(format!(
+            "the leader is the external member {name}, and {}",
+            join::NEEDS_METRICS_MESSAGE
+        ));
     }
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
     let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);

@@ -80,7 +80,9 @@ fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
     let id = voters.find(|id| observed.report_by_id(*id).is_none() && is_down(*id))?;
     let (why, advice) =
         (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
-    let why = format!("{why}. Bring this voter back, because etcd rejects new members while it is \
-         down. Or, {advice}");
+    let why = format!(
+        "{why}. Bring this voter back, because etcd rejects new members while it is \
+         down. Or, {advice}"
+    );
     Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

@@ -318,7 +318,8 @@ fn advice_with_survivor(
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_archived_revision_known(observed) => {
-            " (the continuous backup may have more recent data, but its pod does not answer)".to_owned()
+            " (the continuous backup may have more recent data, but its pod does not answer)"
+                .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
             format!(" (it has the same revision as the backup store, {stored})")
@@ -393,9 +394,12 @@ pub(in crate::plan) fn outage_restore_request(
 
 fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
     let mismatch = desired.recovery_token.as_ref();
-    let mismatch = mismatch
-        .map(|given| format!("the annotation value {given:?} for etcd.etcd.io/recover-quorum does \
-             not match this quorum loss and is ignored; "));
+    let mismatch = mismatch.map(|given| {
+        format!(
+            "the annotation value {given:?} for etcd.etcd.io/recover-quorum does \
+             not match this quorum loss and is ignored; "
+        )
+    });
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
         format!("stop the clients, because {first} accepts writes that will be lost; ")
@@ -411,6 +415,9 @@ fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> 
     if names.is_empty() {
         return String::new();
     }
-    format!(". Before you run that command, make sure that the external members ({}) never start \
-         again", names.join(", "))
+    format!(
+        ". Before you run that command, make sure that the external members ({}) never start \
+         again",
+        names.join(", ")
+    )
 }

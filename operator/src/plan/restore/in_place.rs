@@ -234,8 +234,10 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             // Suggest `/anyway` only for unhealthy members. An image or store problem would also fail the restore, with
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
-                true => "; to skip this backup, append /anyway to the value of the annotation \
-                     etcd.etcd.io/restore",
+                true => {
+                    "; to skip this backup, append /anyway to the value of the annotation \
+                     etcd.etcd.io/restore"
+                }
                 false => "",
             };
             let why = message.as_ref().map(|message| format!(" ({message}){advice}"));

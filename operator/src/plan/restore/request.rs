@@ -105,9 +105,13 @@ fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<Str
             let may_be_stored = observed.status.recoveries > 0
                 && reason != Some(BackupWaitReason::RestoreSourceUnusable);
             let is_future = revision > database.revision && !may_be_stored;
-            is_future
-                .then(|| format!("the target revision did not exist yet, as the cluster had only \
-                     reached revision {}", database.revision))
+            is_future.then(|| {
+                format!(
+                    "the target revision did not exist yet, as the cluster had only \
+                     reached revision {}",
+                    database.revision
+                )
+            })
         }
     }
 }
@@ -121,6 +125,7 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
         return Some(format!("the restore was blocked for {minutes} minutes ({why})"));
     }
-    exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT)
-        .then(|| format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours()))
+    exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
+        format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours())
+    })
 }

@@ -45,7 +45,8 @@ fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
 
 fn may_change_size(desired: &Desired, claim: &ClaimView) -> bool {
     is_replacement_allowed(desired)
-        && originally_requested_class_and_size(claim).is_none_or(|(_, size)| size != desired.storage_size.0)
+        && originally_requested_class_and_size(claim)
+            .is_none_or(|(_, size)| size != desired.storage_size.0)
 }
 
 /// Returns the StorageClass and the size that the operator asked for, before any admission webhook changed them.
@@ -61,7 +62,10 @@ fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
 const MAX_QUOTA_PERCENT: i128 = 80;
 
 /// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.
-pub(in crate::plan) fn database_size_if_too_large(desired: &Desired, observed: &Observed) -> Option<i64> {
+pub(in crate::plan) fn database_size_if_too_large(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<i64> {
     let largest = observed.reports.values().flatten().map(|it| it.db_size).max()?;
     let volume = quantity::to_whole_units(&desired.storage_size)?;
     let options = &desired.options;
@@ -73,7 +77,8 @@ pub(in crate::plan) fn database_size_if_too_large(desired: &Desired, observed: &
 
 /// Whether the user has lowered `spec.storage.size` and the database fits, so that new PVCs get the smaller size.
 pub(in crate::plan) fn can_shrink(desired: &Desired, observed: &Observed) -> bool {
-    has_oversized_claim(desired, observed) && database_size_if_too_large(desired, observed).is_none()
+    has_oversized_claim(desired, observed)
+        && database_size_if_too_large(desired, observed).is_none()
 }
 
 fn claim_template(observed: &Observed) -> Option<&ClaimView> {
@@ -92,7 +97,10 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
 
 /// Whether the volume claim template names a StorageClass that is neither in the spec nor in use. The user has then
 /// withdrawn a change of the StorageClass, perhaps because that class does not work.
-pub(in crate::plan) fn is_storage_class_change_reverted(desired: &Desired, observed: &Observed) -> bool {
+pub(in crate::plan) fn is_storage_class_change_reverted(
+    desired: &Desired,
+    observed: &Observed,
+) -> bool {
     claim_template(observed).is_some_and(|template| {
         let bound = || observed.claims.values().filter(|it| it.bound);
         template.class.is_some()

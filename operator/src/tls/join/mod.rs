@@ -107,9 +107,10 @@ impl JoinCredentials {
         let bundle = |key: &'static str| parse_bundle(key, value(key).unwrap_or_default());
         let (server_cas, peers) = (bundle("ca.crt")?, bundle("peer-ca.crt")?);
         let chain = [bundle("tls.crt")?.concat()];
-        let client = text("tls.key").map(|key| find_cert_for_key(&chain, &key, "tls.key", "tls.crt"));
-        let signer =
-            text("peer-ca.key").map(|key| find_cert_for_key(&peers, &key, "peer-ca.key", "peer-ca.crt"));
+        let client =
+            text("tls.key").map(|key| find_cert_for_key(&chain, &key, "tls.key", "tls.crt"));
+        let signer = text("peer-ca.key")
+            .map(|key| find_cert_for_key(&peers, &key, "peer-ca.key", "peer-ca.crt"));
         let (client, peer_signer) = (client.transpose()?, signer.transpose()?);
         // A CA that only signs server certificates must not gain the power to admit clients.
         let signs_client = |ca: &&String| client.as_ref().is_some_and(|it| it.is_signed_by(ca));

@@ -47,10 +47,12 @@ pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, Command
     let mut verdict = outcome.verdict;
     for (key, expression) in adapter.expressions() {
         let EvaluationSummary { last, has_said } = expression.evaluation_summary();
-        let last = last.map_or("never evaluated, because no Kubernetes object was found for this expression to \
-             read".to_owned(), |it| {
-            it.unwrap_or_else(|why| why)
-        });
+        let last = last.map_or(
+            "never evaluated, because no Kubernetes object was found for this expression to \
+             read"
+                .to_owned(),
+            |it| it.unwrap_or_else(|why| why),
+        );
         // This cluster has no memory limit and is never resized, so these two may stay empty.
         if has_said || ["read.memory", "read.target"].contains(&key) {
             println!("{key:<16} {last}");

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    CommandError, adapter_setup, bad_input, operation_error, load_scenarios,
+    CommandError, adapter_setup, bad_input, load_scenarios, operation_error,
     outputs::write_output_file,
 };
 use crate::{

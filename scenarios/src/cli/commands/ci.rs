@@ -32,8 +32,10 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     publish_summary(&options.out, &page)?;
     if verdict != Verdict::Pass {
         // The campaign's last line covers only the generated scenarios.
-        println!("FAILED  some scenario files did not pass; their results are printed above the \
-             fuzzing output");
+        println!(
+            "FAILED  some scenario files did not pass; their results are printed above the \
+             fuzzing output"
+        );
     }
     println!("the reports are in {}: start with summary.md", options.out.display());
     match (campaign.stopped, verdict.worse(campaign.verdict)) {

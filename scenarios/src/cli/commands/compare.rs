@@ -68,7 +68,8 @@ impl SoakRun {
             found.next_back().cloned()
         };
         let report = last(&["report", "end"]);
-        let report = report.ok_or_else(|| read_error("soak.jsonl has no progress report yet".to_owned()))?;
+        let report =
+            report.ok_or_else(|| read_error("soak.jsonl has no progress report yet".to_owned()))?;
         let verdict = last(&["verdict"]).unwrap_or_default();
         Ok(Self { begin: soak[0].clone(), last: report, verdict })
     }

@@ -29,7 +29,10 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
         let hashes = run_twice(&options.scenario, seed, &traces)?;
         progress.clear();
         if hashes[0] != hashes[1] {
-            println!("seed {seed}: two runs with this seed gave different traces (hashes {} and {})", hashes[0], hashes[1]);
+            println!(
+                "seed {seed}: two runs with this seed gave different traces (hashes {} and {})",
+                hashes[0], hashes[1]
+            );
             print_divergence(&traces);
             println!("NONDETERMINISM  {}", options.scenario);
             return Ok(Verdict::Nondeterminism);
@@ -63,15 +66,17 @@ fn run_twice(
 }
 
 fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
-    Command::new(std::env::current_exe().map_err(io_error_mapper("find this program's executable"))?)
-        .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
-        .arg("--trace")
-        .arg(trace)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::inherit())
-        .spawn()
-        .map_err(io_error_mapper("start a run"))
+    Command::new(
+        std::env::current_exe().map_err(io_error_mapper("find this program's executable"))?,
+    )
+    .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
+    .arg("--trace")
+    .arg(trace)
+    .stdin(Stdio::null())
+    .stdout(Stdio::piped())
+    .stderr(Stdio::inherit())
+    .spawn()
+    .map_err(io_error_mapper("start a run"))
 }
 
 /// Waits for the `child` process that runs a scenario, and returns the hash of its event trace, even if the run failed.

@@ -97,8 +97,12 @@ fn selected_bugs(options: &PlantedArgs) -> Result<Vec<&'static PlantedBug>, Comm
     let named: Result<Vec<_>, _> = options.names.iter().map(|it| PlantedBug::parse(it)).collect();
     let selected = options.shard.select_shard_items(named.map_err(bad_input)?);
     if selected.is_empty() {
-        eprintln!("shard {}/{} has no planted bugs to test, because all the named bugs belong to \
-             other shards", options.shard.index + 1, options.shard.of);
+        eprintln!(
+            "shard {}/{} has no planted bugs to test, because all the named bugs belong to \
+             other shards",
+            options.shard.index + 1,
+            options.shard.of
+        );
     }
     Ok(selected)
 }

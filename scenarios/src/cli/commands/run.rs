@@ -12,7 +12,7 @@ use chaos::{adapter::Adapter, history::History, mutants::PlantedBug};
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    CommandError, adapter_setup, bad_input, operation_error, jobs, load_scenarios,
+    CommandError, adapter_setup, bad_input, jobs, load_scenarios, operation_error,
     outputs::{RunOutputs, write_output_file},
     recording::RunRecording,
     timeout,

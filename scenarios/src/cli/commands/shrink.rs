@@ -5,8 +5,9 @@
 use std::time::Duration;
 
 use super::{
-    CommandError, bad_input, operation_error,
+    CommandError, bad_input,
     fuzz::worker_args,
+    operation_error,
     run::{resolve_planted_bug, resolve_seed},
     save_report,
 };
@@ -35,7 +36,10 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         return Err(bad_input(why));
     }
     eprintln!("the scenario fails: {}", failed.reason.as_deref().unwrap_or_default());
-    eprintln!("shrinking for at most {} to find a smaller scenario that still fails", options.lasting);
+    eprintln!(
+        "shrinking for at most {} to find a smaller scenario that still fails",
+        options.lasting
+    );
     // Without a handler, a signal ends the search with no result.
     let _ = stop_signal::install_handlers();
     let time = options.lasting.duration();
@@ -56,8 +60,10 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let smallest =
         smallest.map_err(|why| operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
-        0 => eprintln!("cannot shrink the scenario: removing any line would give a scenario that even a \
-             correct operator could fail"),
+        0 => eprintln!(
+            "cannot shrink the scenario: removing any line would give a scenario that even a \
+             correct operator could fail"
+        ),
         tried => eprintln!("smallest failing scenario found in {tried} attempts"),
     }
     match &options.out {

@@ -118,8 +118,10 @@ impl<'a> PassabilityChecker<'a> {
             return Err("a fault, a quota or an annotation still blocks the operator");
         }
         if INPUT_TABLE.validity(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0 {
-            return Err("the spec has size 0 or is not known to be valid, so the cluster cannot be \
-                 expected to run");
+            return Err(
+                "the spec has size 0 or is not known to be valid, so the cluster cannot be \
+                 expected to run",
+            );
         }
         match oracle {
             Oracle::EditHasEffect(patch) => {

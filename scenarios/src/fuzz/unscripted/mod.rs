@@ -102,7 +102,8 @@ impl UnscriptedGenerator {
         let mut random = seed.stream("operations");
         let is_tainted = surroundings.environment.tainted;
         let mut spec = SpecGenerator::with_random_spec(&mut seed.stream("spec"), is_tainted);
-        let prefix = prefix::maybe_choose_opening_sequence(&mut seed.stream("prefix"), kinds, &mut spec);
+        let prefix =
+            prefix::maybe_choose_opening_sequence(&mut seed.stream("prefix"), kinds, &mut spec);
         let is_narrow = random.random_bool(FEW_OPERATIONS_PROBABILITY);
         if is_narrow {
             spec.restrict_to_few_fields(&mut random);

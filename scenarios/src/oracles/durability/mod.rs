@@ -206,8 +206,11 @@ impl RecoveryRequests {
         let (invariant, evidence) = match (below_floor, rejected) {
             (Some((request, MinSurvivingRevision { revision, because })), _) => {
                 let RecoveryRequest { kind, value, .. } = request;
-                let evidence =
-                    format!("{lost} after {} `{}`, although {because} {revision}", kind.name(), value);
+                let evidence = format!(
+                    "{lost} after {} `{}`, although {because} {revision}",
+                    kind.name(),
+                    value
+                );
                 (KEEPS_SAVED_WRITES_INVARIANT, evidence)
             }
             (None, Some((request, since))) => (

@@ -119,8 +119,10 @@ impl ScoreCard {
         let count = |seen: &[bool]| scenarios.values().filter(|it| it.iter().eq(seen)).count();
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
         let all = scenarios.len();
-        format!("{always} of {all} scenarios always converged, {sometimes} sometimes, {never} \
-             never")
+        format!(
+            "{always} of {all} scenarios always converged, {sometimes} sometimes, {never} \
+             never"
+        )
     }
 }
 

@@ -122,7 +122,9 @@ impl ScenarioRun<'_> {
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
-                (false, _) => Waiting("client requests fail, although the members agree on the membership".to_owned()),
+                (false, _) => Waiting(
+                    "client requests fail, although the members agree on the membership".to_owned(),
+                ),
             })
         })
         .await
@@ -157,8 +159,10 @@ impl ScenarioRun<'_> {
             _ => false,
         };
         if is_rejected {
-            let why = format!("the operator refused to restore a backup, join an external cluster or reuse \
-                 old volumes (reason {reason})");
+            let why = format!(
+                "the operator refused to restore a backup, join an external cluster or reuse \
+                 old volumes (reason {reason})"
+            );
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
@@ -256,7 +260,10 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn read_owned_objects(&mut self, cluster: &Value) -> Result<FlattenedObjects, RunFailure> {
+    async fn read_owned_objects(
+        &mut self,
+        cluster: &Value,
+    ) -> Result<FlattenedObjects, RunFailure> {
         self.with_api_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
@@ -308,8 +315,10 @@ impl ScenarioRun<'_> {
             let edited = run.read_owned_objects(&edited).await?;
             let new = run.read_owned_objects(&new).await?;
             Ok(edited.first_difference(&new).map_or(Done, |[path, edited, new]| {
-                Waiting(format!("{path} is {edited} in the edited cluster, but {new} in a new cluster with \
-                     the same spec"))
+                Waiting(format!(
+                    "{path} is {edited} in the edited cluster, but {new} in a new cluster with \
+                     the same spec"
+                ))
             }))
         })
         .await

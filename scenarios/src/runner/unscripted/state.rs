@@ -114,9 +114,9 @@ impl OracleState {
         let releases = observed.member_statuses().map(|member| parse_major_minor(&member.version));
         self.newest_release = releases.fold(self.newest_release, Option::max);
         let is_settled = resource.is_some_and(|it| observed.check_converged(it.wanted).is_ok());
-        let has_served_since = observed.destroyed.is_none_or(|at| {
-            self.last_acked_write_sent_at() > Some(at + RECENT_WRITE_PERIOD)
-        });
+        let has_served_since = observed
+            .destroyed
+            .is_none_or(|at| self.last_acked_write_sent_at() > Some(at + RECENT_WRITE_PERIOD));
         if is_settled
             && has_served_since
             && self.has_recent_acknowledged_write(observed.at)

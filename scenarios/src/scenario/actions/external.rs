@@ -187,8 +187,7 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
          removal",
     tell: |state, _| {
         state.require_cluster()?;
-        let why =
-            "there are no external members to remove at this point: the cluster has not joined \
+        let why = "there are no external members to remove at this point: the cluster has not joined \
              an external etcd cluster";
         require_or_error(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));

@@ -160,7 +160,10 @@ fn number_setting(values: &[SlotValue], make: fn(u32) -> EnvironmentSetting) -> 
     if let [Number(number)] = values { Some(Statement::Environment(make(*number))) } else { None }
 }
 
-fn duration_setting(values: &[SlotValue], make: fn(Span) -> EnvironmentSetting) -> Option<Statement> {
+fn duration_setting(
+    values: &[SlotValue],
+    make: fn(Span) -> EnvironmentSetting,
+) -> Option<Statement> {
     only_duration_argument(values).map(make).map(Statement::Environment)
 }
 

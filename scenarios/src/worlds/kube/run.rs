@@ -59,7 +59,8 @@ pub fn run(
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| world_setup_error("set up the test environment", error))?;
+    let runtime =
+        runtime.map_err(|error| world_setup_error("set up the test environment", error))?;
     let result = runtime.block_on(run_with_cleanup(options, commands, request, events));
     // Do not wait for watches that are stuck on an unresponsive API server.
     runtime.shutdown_background();

@@ -81,8 +81,11 @@ async fn start_world(
         runtime
     };
     let world = World::start(options, platform, runtime).await?;
-    let faults =
-        faults.ok_or_else(|| io::Error::other("the simulated Kubernetes cluster did not create a container \
-             runtime"))?;
+    let faults = faults.ok_or_else(|| {
+        io::Error::other(
+            "the simulated Kubernetes cluster did not create a container \
+             runtime",
+        )
+    })?;
     Ok((world, faults))
 }

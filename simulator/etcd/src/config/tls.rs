@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{FlagValues, ConfigError};
+use super::{ConfigError, FlagValues};
 
 /// The paths of the files for TLS between members.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, EntryType};
 
-use super::{MemberExitReason, Member};
+use super::{Member, MemberExitReason};
 use crate::{
     command::{Command, ConfChangeContext, Op},
     membership::Change,

@@ -133,8 +133,17 @@ pub(super) struct MemberStartInputs {
 impl Member {
     /// Starts a member. The caller must already have applied the log's committed entries to `inputs.state`.
     pub(super) fn start(inputs: MemberStartInputs, now: Duration) -> Self {
-        let MemberStartInputs { id, version, config, seed, unix_millis, dir, data, is_first, mut state } =
-            inputs;
+        let MemberStartInputs {
+            id,
+            version,
+            config,
+            seed,
+            unix_millis,
+            dir,
+            data,
+            is_first,
+            mut state,
+        } = inputs;
         let (election, pre_vote) = (config.election_ticks(), config.pre_vote);
         let timing = RaftTiming { election, heartbeat: 1, pre_vote };
         let applied = data.log.hard_state().commit;

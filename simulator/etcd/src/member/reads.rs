@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 use raft::ReadState;
 use tokio::sync::oneshot;
 
-use super::{ResponseReceiver, Member, ResponseSender};
+use super::{Member, ResponseReceiver, ResponseSender};
 use crate::failure::Failure;
 
 const READ_INDEX_RETRY_DELAY: Duration = Duration::from_millis(500);

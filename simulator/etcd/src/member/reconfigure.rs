@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{ResponseReceiver, Member, apply::encode_membership_change};
+use super::{Member, ResponseReceiver, apply::encode_membership_change};
 use crate::{
     failure::Failure,
     membership::{Change, quorum},

@@ -33,7 +33,8 @@ impl PbClusterService for GrpcApi {
         let id = member_id(&peer_ur_ls, "", Some(self.server.process().unix_seconds()));
         let is_learner = request.is_learner;
         let member = PbMember { id, peer_ur_ls, is_learner, ..PbMember::default() };
-        let checked = self.server.with_member_mut(|server, now| server.check_can_add(is_learner, now));
+        let checked =
+            self.server.with_member_mut(|server, now| server.check_can_add(is_learner, now));
         self.trace_rejected_member_change("add", checked)?;
         let members =
             members_from_result(self.server.change_membership(Change::Add(member.clone())).await?)?;

@@ -26,7 +26,7 @@ use tokio::{
 use super::{
     command::Op,
     crash::EtcdPanic,
-    member::{MemberExitReason, Member, PendingSideEffects},
+    member::{Member, MemberExitReason, PendingSideEffects},
     peers::{self, Peers},
     process::{LogLevel, Process},
     state::ALARM_NO_SPACE,
@@ -301,8 +301,9 @@ impl Server {
         process.trace("SIGTERM");
         process.log(LogLevel::Info, "received signal; shutting down", &[("signal", "terminated")]);
         self.draining.send_replace(true);
-        let to =
-            self.with_member(|member| if member.is_leader() { member.leader_transfer_target() } else { None });
+        let to = self.with_member(|member| {
+            if member.is_leader() { member.leader_transfer_target() } else { None }
+        });
         match to {
             Some(to) => {
                 let limit = self.with_member(|member| member.config().request_timeout());

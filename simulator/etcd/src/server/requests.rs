@@ -12,7 +12,7 @@ use crate::{
     auth::AuthInfo,
     command::Op,
     failure::Failure,
-    member::{ResponseReceiver, Member},
+    member::{Member, ResponseReceiver},
     membership::Change,
     peers::protocol::{PeerOperation, PeerResponse},
     state::Applied,

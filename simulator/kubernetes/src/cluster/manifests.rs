@@ -73,8 +73,10 @@ fn apply_request(resource: &Resource, object: &Value) -> Result<Request, ApiErro
     let is_path_segment = |text: &str| !text.contains(['/', '?', '#', '%']);
     let (namespace, name) = (object.namespace(), object.name());
     if name.is_empty() || !is_path_segment(name) || !is_path_segment(namespace) {
-        return Err(ApiError::bad_request("metadata.name must be set, and the name and namespace \
-            must not contain '/', '?', '#' or '%'"));
+        return Err(ApiError::bad_request(
+            "metadata.name must be set, and the name and namespace \
+            must not contain '/', '?', '#' or '%'",
+        ));
     }
     let scope = match (resource.namespaced, namespace) {
         (false, _) => String::new(),

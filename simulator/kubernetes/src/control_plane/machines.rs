@@ -45,7 +45,9 @@ impl ControlPlane {
             api.delete(now, CLOUD_CONTROLLER_MANAGER, &NODES, "", node, &DeleteOptions::default());
         let what = match deleted {
             Ok(_) => "machine removed permanently".to_owned(),
-            Err(error) => format!("machine removed permanently, but deleting its Node failed: {error}"),
+            Err(error) => {
+                format!("machine removed permanently, but deleting its Node failed: {error}")
+            }
         };
         self.notes.push(TraceEntry { who: node.to_owned(), what });
     }

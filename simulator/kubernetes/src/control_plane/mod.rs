@@ -87,8 +87,11 @@ impl Default for ControlPlaneOptions {
             timings: Timings::default(),
             places: ClusterTopology::default(),
             workers: WorkerOptions::default(),
-            sign: |_, _, _| Err("not modelled: issuing cert-manager certificates, unless \
-                `ControlPlaneOptions::sign` is set".to_owned()),
+            sign: |_, _, _| {
+                Err("not modelled: issuing cert-manager certificates, unless \
+                `ControlPlaneOptions::sign` is set"
+                    .to_owned())
+            },
         }
     }
 }
@@ -294,7 +297,8 @@ impl ControlPlane {
                     ControllerClient::new(api, recorder, notes, now, entry.manager, name);
                 let outcome = entry.controller.reconcile(&mut cluster, &key);
                 if let Err(error) = &outcome {
-                    cluster.trace(format_args!("failed to reconcile {key} and will retry: {error}"));
+                    cluster
+                        .trace(format_args!("failed to reconcile {key} and will retry: {error}"));
                 }
                 entry.queue.record_outcome(key, &outcome, now);
             }

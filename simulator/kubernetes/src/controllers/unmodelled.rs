@@ -41,7 +41,9 @@ impl Controller for UnmodelledKindWarner {
         if let Some(job) = cluster.get(&JOBS, &key.namespace, &key.name)
             && let Some(feature) = unmodelled_job_feature(&job)
         {
-            let message = format!("not modelled: a Job with {feature}. The simulator creates no pods for this Job");
+            let message = format!(
+                "not modelled: a Job with {feature}. The simulator creates no pods for this Job"
+            );
             cluster.record_warning(&job, super::NOT_MODELLED_REASON, &message);
         }
         Ok(Requeue::No)

@@ -155,7 +155,10 @@ fn resolve_env_var(
     }
     let sources = from.as_object().into_iter().flatten();
     let named: Vec<&str> = sources.map(|(name, _)| name.as_str()).collect();
-    Err(ContainerConfigError::NotModelled(format!("an environment variable with valueFrom.{}", named.join(", "))))
+    Err(ContainerConfigError::NotModelled(format!(
+        "an environment variable with valueFrom.{}",
+        named.join(", ")
+    )))
 }
 
 /// Returns the downward API value of a pod field.
@@ -183,7 +186,11 @@ pub fn resolve_field_ref(
         "spec.serviceAccountName" => pod.text("/spec/serviceAccountName"),
         "status.podIP" | "status.podIPs" => &addresses.pod_ip,
         "status.hostIP" | "status.hostIPs" => &addresses.host_ip,
-        _ => return Err(ContainerConfigError::NotModelled(format!("the downward API fieldPath {path}"))),
+        _ => {
+            return Err(ContainerConfigError::NotModelled(format!(
+                "the downward API fieldPath {path}"
+            )));
+        }
     };
     Ok(text.to_owned())
 }

@@ -201,7 +201,9 @@ impl PodWorker {
                 self.sandbox = true;
                 self.stage = PodStage::Running;
                 let Sandbox { namespace, name, .. } = &sandbox;
-                context.cluster.trace(format_args!("created the sandbox of pod {namespace}/{name} with IP {ip}"));
+                context.cluster.trace(format_args!(
+                    "created the sandbox of pod {namespace}/{name} with IP {ip}"
+                ));
                 self.schedule_container_starts(context);
                 self.relist_at = Some(context.next_relist_time());
             }

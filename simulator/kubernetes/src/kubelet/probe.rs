@@ -352,8 +352,11 @@ mod tests {
     fn unsupported_probes_are_rejected() {
         let container = json!({"livenessProbe": {"exec": {"command": ["true"]}}});
         let refused = ProbeSettings::from_container(&container, ProbeKind::Liveness).unwrap_err();
-        assert_eq!(refused.to_string(), "not modelled: a livenessProbe that is not httpGet, \
-            tcpSocket or `etcdctl endpoint health`");
+        assert_eq!(
+            refused.to_string(),
+            "not modelled: a livenessProbe that is not httpGet, \
+            tcpSocket or `etcdctl endpoint health`"
+        );
         let container = json!({"readinessProbe": {"httpGet": {"port": "nope"}}});
         let refused = ProbeSettings::from_container(&container, ProbeKind::Readiness).unwrap_err();
         assert!(refused.to_string().contains("\"nope\""));

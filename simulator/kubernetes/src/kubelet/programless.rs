@@ -37,7 +37,10 @@ pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) ->
     Arc::new(pod)
 }
 
-fn spec_items_mut<'a>(pod: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+fn spec_items_mut<'a>(
+    pod: &'a mut Value,
+    field: &str,
+) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     pod["spec"].get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
 }
 

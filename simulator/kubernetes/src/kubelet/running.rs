@@ -274,7 +274,10 @@ impl PodWorker {
         let message = termination::termination_message(spec, count, code, written, logs);
         let container = &mut self.containers[index];
         let name = &container.name;
-        context.cluster.trace(format_args!("container {name} of pod {}/{} exited with code {code}", key.0, key.1));
+        context.cluster.trace(format_args!(
+            "container {name} of pod {}/{} exited with code {code}",
+            key.0, key.1
+        ));
         let was_stopping = container.stopping;
         container.record_exit(code, cause, message, at);
         if was_stopping {

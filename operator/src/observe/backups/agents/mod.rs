@@ -123,7 +123,9 @@ fn pod_failure_message(status: &PodStatus) -> String {
     let (own, others): (Vec<_>, Vec<_>) =
         container_statuses(status).partition(|it| is_operator_container(it));
     let mut by_itself = own.into_iter().chain(others).filter_map(container_failure_message);
-    by_kubernetes.or_else(|| by_itself.next()).unwrap_or_else(|| "the pod has failed without reporting a reason".to_owned())
+    by_kubernetes
+        .or_else(|| by_itself.next())
+        .unwrap_or_else(|| "the pod has failed without reporting a reason".to_owned())
 }
 
 fn container_failure_message(container: &ContainerStatus) -> Option<String> {

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     cli::{
         FuzzArgs,
-        commands::{CommandError, bad_input, operation_error, non_conflicting_path, save_report},
+        commands::{CommandError, bad_input, non_conflicting_path, operation_error, save_report},
         output::{campaign as show, progress::ProgressSpinner},
     },
     fuzz::{

@@ -62,7 +62,9 @@ fn fuzz_options_for_merge(
 ) -> Result<FuzzArgs, CommandError> {
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
-        return Err(bad_input("the result file was not written by `scenarios fuzz` or `scenarios ci`"));
+        return Err(bad_input(
+            "the result file was not written by `scenarios fuzz` or `scenarios ci`",
+        ));
     };
     Ok(FuzzArgs {
         out: merge.out.join("found"),

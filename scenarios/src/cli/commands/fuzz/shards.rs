@@ -12,11 +12,15 @@ use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
 pub(super) enum ShardError {
     #[error("failed to read {path}: {source}; check the path")]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("{0} contains no result-I-of-N.json; pass the --out folder of `scenarios fuzz` or \
-         `scenarios ci`")]
+    #[error(
+        "{0} contains no result-I-of-N.json; pass the --out folder of `scenarios fuzz` or \
+         `scenarios ci`"
+    )]
     NoResult(PathBuf),
-    #[error("{path} is truncated or was written by another build of this program ({source}); copy \
-         the file again")]
+    #[error(
+        "{path} is truncated or was written by another build of this program ({source}); copy \
+         the file again"
+    )]
     Damaged { path: PathBuf, source: serde_json::Error },
     #[error(
         "{path} is from build {build}, and this program is build {own}; run all shards and the \

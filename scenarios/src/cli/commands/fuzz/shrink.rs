@@ -83,7 +83,10 @@ impl Campaign<'_> {
         let seed = found.attempt.seed;
         let run = Duration::from_secs(self.options.limit_s);
         let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time, run };
-        eprintln!("seed {seed}: shrinking for at most {} to find a smaller scenario that still fails", format_short_duration(time));
+        eprintln!(
+            "seed {seed}: shrinking for at most {} to find a smaller scenario that still fails",
+            format_short_duration(time)
+        );
         let saved = self.saved_scenario(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
         let arguments = campaign_worker_args(self.options);

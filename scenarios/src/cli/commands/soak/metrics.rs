@@ -91,9 +91,17 @@ impl SoakMetrics {
         let (mut registry, clients) = (Registry::with_prefix("soak"), reached.clients);
         let (seconds, unknown) = (reached.world.as_secs(), clients.unknown);
         for (name, help, count) in [
-            ("world_seconds", "Time span of the client requests that have been checked (simulated time with \
-                 --world sim)", seconds),
-            ("episodes", "Completed episodes (rounds of cluster changes and faults)", reached.episodes),
+            (
+                "world_seconds",
+                "Time span of the client requests that have been checked (simulated time with \
+                 --world sim)",
+                seconds,
+            ),
+            (
+                "episodes",
+                "Completed episodes (rounds of cluster changes and faults)",
+                reached.episodes,
+            ),
             ("faults", "Faults that were injected", reached.faults),
             ("drills", "Backups that were restored and verified", reached.drills),
             ("acknowledged_writes", "Writes that etcd has acknowledged", clients.acknowledged),

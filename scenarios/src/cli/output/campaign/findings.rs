@@ -127,7 +127,10 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
     let mut line =
         format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
-        line.push_str(&format!("; {} more are not counted, because their run failed before they were due", faults.not_due));
+        line.push_str(&format!(
+            "; {} more are not counted, because their run failed before they were due",
+            faults.not_due
+        ));
     }
     [COVERAGE_INTRODUCTION.to_owned()].into_iter().chain(sections).chain([line]).collect()
 }

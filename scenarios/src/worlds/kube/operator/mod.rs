@@ -108,7 +108,9 @@ impl Operator {
     /// Suspends or resumes the operator process. Only a child process supports this.
     pub(crate) async fn set_paused(&self, paused: bool) -> WorldResult {
         let Self::Program(operator) = self else {
-            return Err(unsupported_error(" (only a local operator process can be paused; pass --operator PATH)"));
+            return Err(unsupported_error(
+                " (only a local operator process can be paused; pass --operator PATH)",
+            ));
         };
         let signalled = operator.set_paused(paused);
         signalled.map_err(|error| host_error("kill -STOP on the operator", &error))

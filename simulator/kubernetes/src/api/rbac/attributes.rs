@@ -51,7 +51,11 @@ impl RequestAttributes {
         };
         let segment = |index: usize| rest.get(index).copied().unwrap_or_default();
         let verb = resource_verb(method, !segment(1).is_empty(), query);
-        let name = if matches!(verb, "list" | "watch") { name_in_field_selector(query) } else { segment(1) };
+        let name = if matches!(verb, "list" | "watch") {
+            name_in_field_selector(query)
+        } else {
+            segment(1)
+        };
         Self::Resource(ResourceAttributes {
             verb: verb.to_owned(),
             group: group.to_owned(),

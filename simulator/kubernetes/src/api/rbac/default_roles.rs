@@ -143,8 +143,11 @@ fn system_roles() -> Vec<Value> {
 fn user_facing_roles() -> Vec<Value> {
     let labels =
         |role: &str| json!({format!("rbac.authorization.k8s.io/aggregate-to-{role}"): "true"});
-    let roles =
-        [("view", VIEW_RULES, Some("edit")), ("edit", EDIT_RULES, Some("admin")), ("admin", ADMIN_RULES, None)];
+    let roles = [
+        ("view", VIEW_RULES, Some("edit")),
+        ("edit", EDIT_RULES, Some("admin")),
+        ("admin", ADMIN_RULES, None),
+    ];
     let objects = roles.into_iter().flat_map(|(name, rows, parent)| {
         let aggregated = json!({
             "kind": "ClusterRole", "metadata": {"name": name, "labels": parent.map(labels)},

@@ -51,7 +51,14 @@ impl ApiServer {
         })
     }
 
-    fn has_permission(&self, user: &User, verb: &str, r: &Resource, namespace: &str, name: &str) -> bool {
+    fn has_permission(
+        &self,
+        user: &User,
+        verb: &str,
+        r: &Resource,
+        namespace: &str,
+        name: &str,
+    ) -> bool {
         let request = RequestAttributes::Resource(ResourceAttributes {
             verb: verb.to_owned(),
             group: r.group.to_string(),

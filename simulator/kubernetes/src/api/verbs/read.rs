@@ -149,10 +149,14 @@ impl ApiServer {
             return Ok(Reply::text(204, "").into());
         }
         let source = self.logs.as_ref().ok_or_else(|| {
-            ApiError::not_modelled("pods/log, because this simulated cluster keeps no container logs")
+            ApiError::not_modelled(
+                "pods/log, because this simulated cluster keeps no container logs",
+            )
         })?;
         if call.query.is_flag_true("follow") {
-            return Err(ApiError::not_modelled("following a pod's log; run `kubectl logs` without -f"));
+            return Err(ApiError::not_modelled(
+                "following a pod's log; run `kubectl logs` without -f",
+            ));
         }
         let mut lines = source(&LogRequest {
             namespace: target.namespace().to_owned(),

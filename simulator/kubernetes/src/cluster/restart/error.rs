@@ -52,7 +52,9 @@ pub enum RestartFailure {
     )]
     NotServed { what: Vec<String> },
     /// The controller's future completed.
-    #[error("the controller's future completed, but `RestartCheck` needs a controller that runs until it is dropped")]
+    #[error(
+        "the controller's future completed, but `RestartCheck` needs a controller that runs until it is dropped"
+    )]
     Returned,
     /// The controller's ServiceAccount lacks a permission.
     #[error("RBAC denied these requests; add them to the controller's role:{}", format_request_list(.requests))]

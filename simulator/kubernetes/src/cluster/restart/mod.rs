@@ -128,7 +128,8 @@ impl<'a> RestartCheck<'a> {
     pub fn run(self) -> Result<Vec<ApiRequest>, RestartError> {
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("restart check".to_owned());
-            let thread = thread.stack_size(STACK_BYTES).spawn_scoped(scope, move || self.compare_runs());
+            let thread =
+                thread.stack_size(STACK_BYTES).spawn_scoped(scope, move || self.compare_runs());
             let thread = thread.map_err(RestartFailure::Runtime)?;
             thread.join().unwrap_or_else(|panic| resume_unwind(panic))
         })

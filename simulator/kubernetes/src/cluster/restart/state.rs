@@ -122,7 +122,10 @@ impl ClusterState {
                     ObjectNormalizer { generated: &generated, ages, object, kind: &resource.kind };
                 let place = format!("{}/{}", object.namespace(), object.name());
                 let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
-                state.entry(normalizer.normalize_text(&key)).or_default().push(normalizer.normalized_fields(ignored));
+                state
+                    .entry(normalizer.normalize_text(&key))
+                    .or_default()
+                    .push(normalizer.normalized_fields(ignored));
             }
         }
         state.values_mut().for_each(|objects| objects.sort());
@@ -161,7 +164,8 @@ impl ObjectNormalizer<'_> {
         match value {
             Value::String(text) => self.normalize_text(text).into(),
             Value::Array(items) => {
-                let mut items: Vec<Value> = items.iter().map(|item| self.normalize_value(item)).collect();
+                let mut items: Vec<Value> =
+                    items.iter().map(|item| self.normalize_value(item)).collect();
                 // Endpoints are ordered by assigned addresses and names.
                 if ["Endpoints", "EndpointSlice"].contains(&self.kind) {
                     items.sort_by_cached_key(Value::to_string);
@@ -170,8 +174,10 @@ impl ObjectNormalizer<'_> {
             }
             Value::Object(fields) => {
                 let mut normalized = serde_json::Map::new();
-                let mut fields: Vec<_> =
-                    fields.iter().map(|(key, it)| (self.normalize_text(key), self.normalize_field(key, it))).collect();
+                let mut fields: Vec<_> = fields
+                    .iter()
+                    .map(|(key, it)| (self.normalize_text(key), self.normalize_field(key, it)))
+                    .collect();
                 fields.sort_by(|a, b| {
                     a.0.cmp(&b.0).then_with(|| a.1.to_string().cmp(&b.1.to_string()))
                 });

@@ -306,7 +306,10 @@ fn what_is_not_modelled_is_said_on_the_pod() {
     world.until("it says so", |world| state(world) == "waiting CreateContainerConfigError");
     let pod = world.get(&PODS, "solo");
     let message = pod.pointer("/status/containerStatuses/0/state/waiting/message").unwrap();
-    assert_eq!(message, "not modelled: a livenessProbe that is not httpGet, tcpSocket or `etcdctl endpoint health`");
+    assert_eq!(
+        message,
+        "not modelled: a livenessProbe that is not httpGet, tcpSocket or `etcdctl endpoint health`"
+    );
     assert!(world.runtime.started.is_empty());
     world.delete(&PODS, "solo");
     world.until("it is gone", |world| world.names(&PODS).is_empty());

@@ -19,7 +19,8 @@ impl DeploymentSync<'_, '_> {
     fn scale_down_old_sets(&mut self, new: usize) -> ApiResult {
         // New pods that are not available yet use up `maxUnavailable`, so a broken template stops the rollout.
         let starting = self.size(new) - self.available_pods(new);
-        let mut removable = self.sum_over_sets("/spec/replicas") - self.spec.min_available - starting;
+        let mut removable =
+            self.sum_over_sets("/spec/replicas") - self.spec.min_available - starting;
         if removable <= 0 {
             return Ok(());
         }

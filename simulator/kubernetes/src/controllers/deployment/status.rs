@@ -142,7 +142,9 @@ impl DeploymentSync<'_, '_> {
     }
 
     fn has_progress_reason(&self, progress: Progress) -> bool {
-        self.deployment.condition(PROGRESSING).is_some_and(|it| it["reason"] == reason_text(progress))
+        self.deployment
+            .condition(PROGRESSING)
+            .is_some_and(|it| it["reason"] == reason_text(progress))
     }
 
     pub(super) fn set_progress(&mut self, progress: Progress, message: &str) {

@@ -12,7 +12,8 @@ use crate::controllers::{
 };
 
 /// The Job condition types for success and failure, as (set once the outcome is known, set once all pods have ended).
-const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] = [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
+const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] =
+    [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
 const SUCCESS_TARGET: &str = "SuccessCriteriaMet";
 const FAILURE_TARGET: &str = "FailureTarget";
 const SUSPENDED_CONDITION: &str = "Suspended";
@@ -57,11 +58,13 @@ impl JobSync<'_, '_> {
         });
         let restarts: i64 = statuses.map(|status| integer_at(status, "/restartCount")).sum();
         let restarts_count = self.job.text("/spec/template/spec/restartPolicy") == "OnFailure";
-        integer_at(&self.job, "/status/failed") > limit || (restarts_count && restarts >= limit.max(1))
+        integer_at(&self.job, "/status/failed") > limit
+            || (restarts_count && restarts >= limit.max(1))
     }
 
     pub(super) fn finish_if_pods_ended(&mut self) {
-        let outcome = OUTCOME_CONDITION_TYPES.iter().find(|(target, _)| self.job.condition_is_true(target));
+        let outcome =
+            OUTCOME_CONDITION_TYPES.iter().find(|(target, _)| self.job.condition_is_true(target));
         let Some(&(target, last)) = outcome else { return };
         if !self.pods.iter().all(|pod| pods::is_finished(pod)) {
             return;

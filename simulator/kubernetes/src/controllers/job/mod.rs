@@ -131,9 +131,11 @@ impl JobSync<'_, '_> {
             }
             return Ok(Requeue::No);
         }
-        let awaited = if self.replaces_terminating_pods() { 0 } else { self.count_terminating_pods() };
+        let awaited =
+            if self.replaces_terminating_pods() { 0 } else { self.count_terminating_pods() };
         let missing = desired - count - awaited;
-        if let Some(end) = self.backoff.next_creation_time().filter(|end| missing > 0 && *end > self.cluster.now())
+        if let Some(end) =
+            self.backoff.next_creation_time().filter(|end| missing > 0 && *end > self.cluster.now())
         {
             return Ok(Requeue::At(end));
         }

@@ -49,7 +49,8 @@ impl JobSync<'_, '_> {
         for counter in [SUCCEEDED_FIELD, FAILED_FIELD] {
             let status = &self.job["status"];
             let uncounted = status[UNCOUNTED_PODS_FIELD][counter].as_array().into_iter().flatten();
-            let total = uncounted.fold(integer_at(status, &format!("/{counter}")), |sum, _| sum + 1);
+            let total =
+                uncounted.fold(integer_at(status, &format!("/{counter}")), |sum, _| sum + 1);
             set_status_counts(&mut self.job, &[(counter, total)]);
         }
         self.job["status"][UNCOUNTED_PODS_FIELD] = json!({});
