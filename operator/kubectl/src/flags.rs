@@ -25,11 +25,17 @@ pub(crate) enum OutputFormat {
 fn parse_cluster_name(typed: &str) -> Result<String, String> {
     match typed.split_once('/') {
         None => Ok(typed.to_owned()),
-        Some((kind, name)) if kind.to_lowercase().starts_with("etcd") => Ok(name.to_owned()),
+        Some((kind, name)) if is_cluster_kind(kind) => Ok(name.to_owned()),
         Some((kind, _)) => {
             Err(format!("{kind} is not an EtcdCluster; pass NAME or etcdcluster/NAME"))
         }
     }
+}
+
+/// Whether `kind` names the EtcdCluster resource. A version and an API group may follow after a dot.
+fn is_cluster_kind(kind: &str) -> bool {
+    let resource = kind.split_once('.').map_or(kind, |(resource, _)| resource);
+    ["etcd", "etcdcluster", "etcdclusters"].iter().any(|it| resource.eq_ignore_ascii_case(it))
 }
 
 /// A time limit; `None` means no limit.
@@ -246,6 +252,16 @@ mod tests {
         assert_eq!(parse_shell_users("etcd --as admin shell demo --as root"), ["admin", "root"]);
         let explicit = parse_shell_users("etcd shell demo --kube-as admin --etcd-user root");
         assert_eq!(explicit, ["admin", "root"]);
+    }
+
+    #[test]
+    fn only_an_etcdcluster_names_a_cluster() {
+        for typed in ["demo", "etcd/demo", "EtcdCluster/demo", "etcdclusters.etcd.etcd.io/demo"] {
+            assert_eq!(parse_cluster_name(typed).as_deref(), Ok("demo"));
+        }
+        for typed in ["etcdbackup/demo", "etcduser.etcd.etcd.io/demo", "pod/demo"] {
+            assert!(parse_cluster_name(typed).is_err(), "{typed}");
+        }
     }
 
     #[test]
