@@ -55,7 +55,7 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
 
 #[derive(Clone, Debug)]
 pub(super) struct Page {
-    number: u64,
+    pub(super) number: u64,
     bytes: Bytes,
     pub(super) is_leaf: bool,
     pub(super) count: usize,

@@ -155,7 +155,10 @@ impl RowCursor<'_> {
     /// Returns the next row, or `None` at the end of the bucket.
     pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
         match self.next_row_with_bucket_flag().await? {
-            Some((_, true)) => Err(ReadError::Page(0, "has a nested bucket")),
+            Some((_, true)) => {
+                let page = self.levels.last().map_or(0, |level| level.page.number);
+                Err(ReadError::Page(page, "has a nested bucket"))
+            }
             entry => Ok(entry.map(|(row, _)| row)),
         }
     }
@@ -170,7 +173,7 @@ impl RowCursor<'_> {
                 let (row, is_bucket) = level.page.leaf_row(level.next)?;
                 level.next += 1;
                 if self.last.as_ref().is_some_and(|last| *last >= row.key) {
-                    return Err(ReadError::Page(0, "has keys out of order"));
+                    return Err(ReadError::Page(level.page.number, "has keys out of order"));
                 }
                 self.last = Some(row.key.clone());
                 return Ok(Some((row, is_bucket)));
@@ -178,7 +181,7 @@ impl RowCursor<'_> {
                 let page = level.next_child_page(self.database).await?;
                 if depth == MAX_TREE_DEPTH || page.count == 0 {
                     let what = "has an empty child page or too many levels below it";
-                    return Err(ReadError::Page(0, what));
+                    return Err(ReadError::Page(level.page.number, what));
                 }
                 self.levels.push(CursorLevel { page, next: 0, ahead: VecDeque::new() });
             }

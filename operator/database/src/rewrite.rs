@@ -78,7 +78,7 @@ pub enum RewriteError {
     },
     /// The writes up to this target revision use more leases than a rewrite can track.
     #[error(
-        "cannot restore revision {0}, because the writes up to that revision use too many \
+        "cannot restore the database, because the writes up to the restore target use too many \
          different leases (the limit is {MAX_TRACKED_LEASES})"
     )]
     Leases(i64),

@@ -113,7 +113,9 @@ impl Operator {
             ));
         };
         let signalled = operator.set_paused(paused);
-        signalled.map_err(|error| host_error("kill -STOP on the operator", &error))
+        let command =
+            if paused { "kill -STOP on the operator" } else { "kill -CONT on the operator" };
+        signalled.map_err(|error| host_error(command, &error))
     }
 
     /// Whether the operator runs in this process, where its requests can be intercepted.
