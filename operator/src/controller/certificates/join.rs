@@ -10,11 +10,14 @@ use crate::{
     api::{EtcdCluster, PeerConnections},
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
-    tls::{ActiveCertificates, JoinCredentials, JoinedCas},
+    tls::{ActiveCertificates, DesiredCertificates, JoinCredentials, JoinedCas},
 };
 
 pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set \
      spec.tls to {}, or to {mode: Preferred} if clients connect without TLS";
+
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members are removed, \
+     because they may not trust the new CAs. Remove them before status.tls.notAfter";
 
 /// The parts of an EtcdCluster that determine how its join Secret is used.
 #[derive(Clone, Copy, Hash)]
@@ -54,6 +57,20 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
+    /// Whether the next rotation steps would switch the peer certificates to a new CA of this cluster while external
+    /// members exist. The operator cannot make them trust that CA, so the cluster could lose quorum.
+    pub(super) fn must_postpone_ca_rotation(
+        &self,
+        active: &ActiveCertificates,
+        target: &DesiredCertificates<'_>,
+    ) -> bool {
+        self.is_bootstrapped
+            && self.has_external_members
+            && self.has_peer_tls
+            && target.joined.is_none_or(|it| it.peer_signer.is_none())
+            && !active.peer.is_signed_by(&target.signers.peers.current.certificate)
+    }
+
     /// Returns the CAs in `credentials` that members should use.
     pub(super) fn cas_in_use(&self, credentials: &JoinCredentials) -> JoinedCas {
         let mut cas = credentials.cas.clone();
@@ -63,8 +80,21 @@ impl<'a> JoinSettings<'a> {
         cas
     }
 
+    /// Returns what the user should know about certificates that depend on external members or on a joined cluster.
+    pub(super) fn advice(
+        &self,
+        credentials: &JoinCredentials,
+        active: &ActiveCertificates,
+        target: &DesiredCertificates<'_>,
+    ) -> Option<String> {
+        match self.must_postpone_ca_rotation(active, target) {
+            true => Some(ROTATION_POSTPONED_MESSAGE.to_owned()),
+            false => self.client_ca_advice(credentials),
+        }
+    }
+
     /// Returns a warning if members trust the joined cluster's client CA and `trustJoinedCAForClients` is unset.
-    pub(super) fn client_ca_advice(&self, credentials: &JoinCredentials) -> Option<String> {
+    fn client_ca_advice(&self, credentials: &JoinCredentials) -> Option<String> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(

@@ -324,7 +324,7 @@ impl CertificateReconciler<'_> {
         certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
             let advice = self.certificate_advice(tls, &target, policy);
-            state.note = self.join.client_ca_advice(&joined).or(advice);
+            state.note = self.join.advice(&joined, &next, &target).or(advice);
         }
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
