@@ -90,10 +90,11 @@ fn member_join_blocker(
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
+        let scheme = if url.starts_with("https:") { "https" } else { "http" };
         return Some(format!(
             "advertises the peer URL {url}, which other hosts cannot reach. Make the member \
              listen on an address of its host (--listen-peer-urls), and run `etcdctl member \
-             update {:x} --peer-urls=http://ADDRESS:2380`",
+             update {:x} --peer-urls={scheme}://ADDRESS:2380`",
             member.id
         ));
     }
