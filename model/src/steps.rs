@@ -173,8 +173,8 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pass(pass) => fmt_reconcile_pass(f, pass),
-            Self::Gone(slot) => write!(f, "pod {slot} is gone"),
-            Self::ClaimGone(slot) => write!(f, "volume {slot} is gone"),
+            Self::Gone(slot) => write!(f, "pod {slot} finishes terminating"),
+            Self::ClaimGone(slot) => write!(f, "PVC {slot} finishes terminating"),
             Self::Create(slot) => write!(f, "pod {slot} is created"),
             Self::ScaleDown(slot) => write!(f, "pod {slot} is deleted by a scale-down"),
             Self::Start(slot) => write!(f, "container {slot} starts"),
@@ -213,6 +213,6 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
         WritesRejected => ", and the API server rejects every write except the status",
         CrashAfterApply => ", applies its objects, then crashes before the planned action",
         CrashBeforeStatus => ", runs the planned action, then crashes before writing the status",
-        Late => ", and gets an error for a change that etcd commits later",
+        Late => "; its membership change returns an error, but etcd commits it later",
     })
 }

@@ -180,7 +180,7 @@ impl RowCursor<'_> {
             } else {
                 let page = level.next_child_page(self.database).await?;
                 if depth == MAX_TREE_DEPTH || page.count == 0 {
-                    let what = "has an empty child page or too many levels below it";
+                    let what = "has an empty child page or is too deep in the B+ tree";
                     return Err(ReadError::Page(level.page.number, what));
                 }
                 self.levels.push(CursorLevel { page, next: 0, ahead: VecDeque::new() });

@@ -117,7 +117,7 @@ pub async fn approve_with_confirmation(
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!(
-        "{details}\nApproving {action} for EtcdCluster {name} in namespace {namespace} can lose \
+        "{details}\nIf you approve {action}, EtcdCluster {name} in namespace {namespace} can lose \
          writes"
     );
     if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {

@@ -23,7 +23,8 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
     let server = session.backend.kube.apiserver_version().await;
     let server = server.map_or_else(|failure| failure.to_string(), |it| it.git_version);
     let mut text = format!(
-        "EtcdCluster {name} in {}\nat {}\nKubernetes {server}\nkubectl etcd {}\n",
+        "EtcdCluster {name} in namespace {}\nreport created at {}\nKubernetes {server}\nkubectl \
+         etcd {}\n",
         session.namespace,
         session.backend.clock.now().strftime("%FT%TZ"),
         env!("CARGO_PKG_VERSION"),

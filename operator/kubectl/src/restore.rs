@@ -73,8 +73,8 @@ pub async fn restore_with_timeout(
     })?;
     let prompt = format!(
         "EtcdCluster {name} in namespace {}{to}. The operator first takes a safety backup of the \
-         current data. Writes after the safety backup are lost, and the cluster is unavailable \
-         until the restore finishes",
+         current data. Writes made after the safety backup will be lost, and the cluster is \
+         unavailable until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -88,7 +88,7 @@ pub async fn restore_with_timeout(
     let status = session.format_plugin_command("status", name);
     Ok(format!(
         "the operator accepted the restore of EtcdCluster {name}. Run {status} to follow the \
-         progress. To undo the restore, restore the safety backup that the operator took \
+         progress. To get the previous data back, restore the safety backup that the operator took \
          beforehand\n"
     ))
 }
@@ -125,7 +125,7 @@ fn describe_valid_point_in_time(cluster: &EtcdCluster, text: &str) -> Result<Str
     require_decryption_key_ref(cluster)?;
     Ok(match target {
         RestoreTarget::Revision(revision) => format!(" will be restored to revision {revision}"),
-        RestoreTarget::Time(time) => format!(" will be restored to {time}"),
+        RestoreTarget::Time(time) => format!(" will be restored to its state at {time}"),
     })
 }
 
@@ -153,7 +153,8 @@ async fn describe_valid_backup_target(
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
-        return fail_with_message(format!("EtcdBackup {backup} is not complete ({phase}). {why}"));
+        return fail_with_message(format!("EtcdBackup {backup} is not complete (its phase is \
+            {phase}). {why}"));
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
@@ -163,5 +164,5 @@ async fn describe_valid_backup_target(
     }
     let completed = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();
-    Ok(format!("{other} will be restored to {completed} (revision {revision})"))
+    Ok(format!("{other} will be restored to the backup completed at {completed} (revision {revision})"))
 }

@@ -75,7 +75,7 @@ pub async fn run_shell(
         ));
     }
     let what = match program.as_str() {
-        "etcdctl" => "run etcdctl (it is included in etcd releases: \
+        "etcdctl" => "run etcdctl (if it is not installed, download it from \
              https://github.com/etcd-io/etcd/releases)"
             .to_owned(),
         other => format!("run {other}"),

@@ -80,7 +80,7 @@ async fn take_and_upload_backup(
         return Err(BackupError::Older { member, sent, confirmed });
     }
     let manifest = build_manifest(job, report, content, checked);
-    info!(size = manifest.size, path = manifest.path, "uploading");
+    info!(size = manifest.size, path = manifest.path, "uploading the snapshot");
     upload_snapshot(&staging, &file, packer, store, &manifest).await?;
     upload_manifest(store, &manifest).await?;
     let done = AgentOutcome { backup: manifest, pruned: Vec::new() };
@@ -312,6 +312,6 @@ mod tests {
         assert_eq!(lookup_outcome(later, true, &[("old", 5)]).await, "shop/demo/old");
         assert_eq!(lookup_outcome(later, true, &[("u", 8)]).await, "shop/demo/u");
         let refused = lookup_outcome(later, true, &[]).await;
-        assert!(refused.contains("cannot be taken again"), "{refused}");
+        assert!(refused.contains("No new backup is taken"), "{refused}");
     }
 }

@@ -28,16 +28,17 @@ pub enum BackupError {
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "an earlier cluster of the same name already has a backup with this name: {0}. To back up \
-         the current data, choose another name for the EtcdBackup. To restore the earlier backup, \
-         name that backup and its cluster in spec.bootstrap.restore of a new cluster"
+        "an earlier cluster of the same name already stored backup {0}. To back up \
+         the current data, choose another name for the EtcdBackup. To restore the stored backup, \
+         create a new cluster whose spec.bootstrap.restore refers to it"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup is older than the cluster, so it must refer to an existing backup, but none was found.
     #[error(
-        "this backup is not among the stored backups of {0}. It cannot be taken again, because the \
-         EtcdBackup predates the cluster. To restore the original backup, set the original \
-         cluster's store, prefix, namespace and name in spec.bootstrap.restore of a new cluster"
+        "this backup is not among the stored backups of cluster {0}. No new backup is taken, \
+         because the EtcdBackup predates the cluster. If the backup is stored elsewhere, restore \
+         it into a new cluster: point spec.bootstrap.restore at the original store and cluster \
+         name"
     )]
     NotFound(String),
     #[error(transparent)]

@@ -195,7 +195,7 @@ pub(super) async fn read_manifest_if_valid(
 ) -> Result<Option<StoredBackup>, CatalogError> {
     match read_manifest(store, file).await {
         Err(why @ (CatalogError::Damaged(..) | CatalogError::Format { .. })) => {
-            warn!(%why, "skipping an unreadable backup");
+            warn!(error = %why, "skipping an unreadable backup");
             Ok(None)
         }
         read => read.map(Some),

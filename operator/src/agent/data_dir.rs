@@ -44,7 +44,7 @@ pub(super) async fn copy_data_dir_to_staging(
     let candidates = candidate_store_paths(&job.store, &job.folder);
     let store = open_store(&job.store, &candidates[0], context).await?;
     let (folder, files) = find_data_dir(&store, &candidates).await?;
-    info!(%folder, files = files.len(), "copying");
+    info!(%folder, files = files.len(), "copying the data directory");
     for file in &files {
         let below = file.location.prefix_match(&folder).into_iter().flatten();
         let to: Path = [COPIED_DATA_DIR.into()].into_iter().chain(below).collect();

@@ -99,7 +99,8 @@ async fn fetch_cluster_backup(
     if backup.authentication == Some(true) && !job.certificates {
         return Err(FetchError::Authentication(backup.name.clone()));
     }
-    info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to, skipped = ?reached.skipped, "fetching");
+    info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to_revision = to,
+        skipped_backups = ?reached.skipped, "fetching the backup");
     let verify = |checked: Result<VerifiedSnapshot, SnapshotError>| {
         let failed = match checked {
             Ok(checked) if checked.sha256 == backup.sha256 => return Ok(()),

@@ -84,7 +84,8 @@ pub enum FetchError {
     /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
         "the data of {name} takes {} MiB, but the backend quota is {} MiB: raise \
-         spec.options.quotaBackendBytes or, if that is unset, spec.storage.size", size >> 20, quota >> 20
+         spec.options.quotaBackendBytes. If that field is unset, raise spec.storage.size, which \
+         determines the default quota", size >> 20, quota >> 20
     )]
     Quota {
         name: String,
@@ -205,12 +206,12 @@ impl fmt::Display for LatestStateIncomplete {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". If the store is a replica that is still being copied, wait. Otherwise the file \
-                 is lost. To accept the loss and restore revision {last}, set `to: {last}` in \
-                 spec.bootstrap.restore, or replace `@latest` with `@{last}` in the restore \
-                 annotation"
+                ". If the store is still being replicated, wait for the file. To accept the loss \
+                 of all writes after revision {last}, set `to: {last}` in spec.bootstrap.restore \
+                 (for an in-place restore, replace `@latest` with `@{last}` in the annotation)"
             ),
-            None => f.write_str(". Wait for the missing file, or restore an older backup by name"),
+            None => f.write_str(". If the store is still being replicated, wait for the file. \
+                Otherwise, restore an older backup by name"),
         }
     }
 }

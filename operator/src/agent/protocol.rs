@@ -21,7 +21,8 @@ pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication 
 
 /// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str =
-    "the operator does not know its own image: start it with --agent-image";
+    "the operator does not know its own image, which it needs for backup and restore pods: start \
+     the operator with --agent-image";
 
 /// The directory for an agent's temporary files.
 pub const STAGING_DIR: &str = "/staging";

@@ -47,7 +47,7 @@ pub(super) async fn fetch_raw_snapshot(
     let folder: Path = paths[0].parts().take(paths[0].parts().count().saturating_sub(1)).collect();
     let store = open_store(&job.store, &folder, context).await?;
     let found = find_snapshot_file(&store, &paths, &folder).await?;
-    info!(file = %found.location, bytes = found.size, "fetching");
+    info!(file = %found.location, bytes = found.size, "fetching the snapshot file");
     let header = read_meta_pages(&store, &found).await?;
     let path = &found.location;
     let keys = DecryptionKeys::load(&job.identities, &*context.folder).await?;

@@ -137,7 +137,7 @@ pub(super) async fn rewrite_snapshot(
     };
     let written = changed.await.map_err(|failed| FetchError::Rewrite(name.to_owned(), failed))?;
     let revision = written.revision;
-    info!(revision, "prepared the snapshot; the new cluster starts at this revision");
+    info!(start_revision = revision, "prepared the snapshot for the restore");
     for file in [&from].into_iter().chain(files) {
         staging.delete(file).await.map_err(|error| FetchError::Write(file.to_string(), error))?;
     }

@@ -56,8 +56,8 @@ impl ClientService {
         let has_address = self.spec.get("clusterIP").is_none_or(|it| it != "None");
         if !ALLOWED_SERVICE_TYPES.contains(&kind) || !has_address {
             errors.push(format!(
-                "{path}.spec must have a cluster IP: remove `clusterIP: None`, and set type to one \
-                 of {}",
+                "{path}.spec must describe a Service with a cluster IP. `clusterIP` must not be \
+                 None, and `type` must be one of {}",
                 ALLOWED_SERVICE_TYPES.join(", ")
             ));
         }

@@ -464,7 +464,7 @@ mod tests {
             (with_max_age(json!({"volume": {"claimName": "b"}})), "such as 13h or 90m"),
             (
                 json!({"bootstrap": {"restore": {}}}),
-                "either backupRef alone, or store together with",
+                "exactly one source: backupRef, cluster, file or dataDir",
             ),
             (json!({"tls": {"secretRef": "a", "issuerRef": "b"}}), "set one of them"),
             (

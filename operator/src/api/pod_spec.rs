@@ -91,7 +91,7 @@ impl PodTemplate {
             if variables.any(|it| it["name"].as_str().is_some_and(|it| it.starts_with("ETCD_"))) {
                 errors.push(format!(
                     "{prefix}.containers sets ETCD_* variables, which etcd ignores because it uses \
-                     a configuration file: use spec.options"
+                     a configuration file: use spec.options instead"
                 ));
             }
             let mounts = container["volumeMounts"].as_array().into_iter().flatten();

@@ -140,8 +140,8 @@ impl BackupOptions {
             let (path, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
             if self.schedule.is_none() {
                 errors.push(format!(
-                    "{path} needs spec.backup.schedule: set a schedule, because restoring and \
-                     pruning the change log both depend on full backups"
+                    "{path} needs spec.backup.schedule, because the change log cannot be restored \
+                     or pruned without regular full backups. Set a schedule"
                 ));
             }
             if continuous.interval_seconds().is_none() {
@@ -192,15 +192,16 @@ impl Restore {
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
             errors.push(format!(
-                "{path} must have either backupRef alone, or store together with exactly one of \
-                 cluster, file and dataDir"
+                "{path} must have exactly one source: backupRef, cluster, file or dataDir. Omit \
+                 `store` with backupRef, and set it with any other source"
             ));
         }
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
         if self.data_dir.is_some() && !is_on_a_volume {
             errors.push(format!(
-                "{path}.dataDir needs a store.volume (a PVC). If the data directory is in a \
-                 bucket, set {path}.file to its `member/snap/db` file"
+                "{path}.dataDir works only with a PVC as the store (store.volume). If the data \
+                 directory is in a bucket, set {path}.file to the directory's `member/snap/db` \
+                 file instead"
             ));
         }
         if self.file.as_ref().is_some_and(|it| it.trim().is_empty()) {
@@ -216,7 +217,7 @@ impl Restore {
         };
         if let Some(cluster) = self.cluster.as_ref().filter(|it| !is_cluster(it)) {
             errors.push(format!(
-                "{path}.cluster is {cluster:?}: write NAMESPACE/NAME of the cluster that was backed up"
+                "{path}.cluster is {cluster:?}: write the backed-up cluster as NAMESPACE/NAME"
             ));
         }
         errors

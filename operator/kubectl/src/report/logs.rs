@@ -44,7 +44,7 @@ pub(super) async fn collect_logs(
                     .lines()
                     .filter(|line| is_log_line_for_report(line, &session.namespace, name));
                 let relevant: String = relevant.map(|line| format!("{line}\n")).collect();
-                parts.push((format!("log of the operator, {}", pod.name_any()), relevant));
+                parts.push((format!("log of the operator, pod {}", pod.name_any()), relevant));
             }
         }
     }
@@ -63,7 +63,7 @@ async fn collect_pod_logs(pods: &Api<Pod>, pod: &Pod) -> Vec<(String, String)> {
         statuses.filter(|it| it.restart_count > 0).map(|it| it.name.as_str()).collect();
     let mut parts = Vec::new();
     for container in containers.map(|it| it.name.clone()) {
-        let title = format!("log of {name}, {container}");
+        let title = format!("log of pod {name}, container {container}");
         if restarted.contains(&container.as_str()) {
             let before = fetch_log(pods, &name, Some(&container), true).await;
             parts.push((format!("{title}, before its last restart"), before));

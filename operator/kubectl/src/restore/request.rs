@@ -24,7 +24,8 @@ use WatchOrAnnotateError::{Annotate, TimedOut, Watch};
 /// Why a restore request failed. The messages also tell the user whether the restore may still start.
 #[derive(Debug, thiserror::Error)]
 enum RestoreRequestError {
-    #[error("a restore is already running, so no new one was requested; wait until it ends")]
+    #[error("a restore is already running, so no new one was requested. Try again after the \
+        running restore ends")]
     AlreadyRunning,
     #[error(
         "no restore was requested: the etcd cluster ID has changed since this command started, \
@@ -34,8 +35,8 @@ enum RestoreRequestError {
     #[error("the EtcdCluster was deleted")]
     Deleted,
     #[error(
-        "no restore was requested: the status still shows an earlier request, although that \
-         request was withdrawn. Check that the operator is running, and try again"
+        "no restore was requested, because the EtcdCluster's status still shows an earlier request \
+         that has been withdrawn. Check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]

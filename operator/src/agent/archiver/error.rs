@@ -28,7 +28,7 @@ pub enum ArchiverError {
     Tls(#[from] TlsError),
     #[error("a full backup is needed: {0}")]
     NoBackup(String),
-    #[error("a full backup is needed: failed to read the last change log file {0}")]
+    #[error("a full backup is needed, because the last change log file ({0}) cannot be read")]
     Damaged(String, #[source] LogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(

@@ -121,8 +121,8 @@ impl LogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if history != known {
             let what = format!(
-                "the cluster's history ID (which changes with each restore or \
-                 recovery) is {history}, but the log's is {known}"
+                "the cluster has history ID {history}, but the log has {known}. This ID changes \
+                 with each restore or quorum recovery"
             );
             return Err(ArchiverError::OtherHistory(what));
         }
@@ -172,7 +172,8 @@ impl LogWriter {
                 continue;
             }
             if revision > last + 1 {
-                let what = format!("the watch skipped from revision {last} to {revision}");
+                let what = format!("the etcd watch skipped from revision {last} to {revision}, so \
+                    the change log would have a gap");
                 return Err(ArchiverError::NoBackup(what));
             }
             for (&id, &ttl) in writes.iter().filter_map(|it| ttls.get_key_value(&it.kv.lease)) {

@@ -237,13 +237,14 @@ impl LogArchiver<'_> {
         if revision - last > MAX_CATCH_UP_REVISIONS {
             self.start_log_awaiting_backup(member, history).await?;
             return needed(format!(
-                "the change log ends at revision {last}, too far behind the cluster's revision {revision} to catch up"
+                "the change log ends at revision {last}, which is too far behind the cluster's \
+                 revision {revision} for the archiver to catch up"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;
         self.starting_backup = (origin == ResumeSource::Backup).then_some(last);
         self.detached = LogAwaitingBackup::from_resume_source(origin, &mut writer).await?;
-        info!(%history, last, revision, "following");
+        info!(%history, log_revision = last, cluster_revision = revision, "archiving new writes");
         Ok(writer)
     }
 

@@ -37,7 +37,7 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The credentials Secret lacks a required key.
-    #[error("no credentials for the store: key {0} is missing or empty in its Secret")]
+    #[error("no credentials for the store: key {0} is missing or empty in the store's Secret")]
     NoCredentials(&'static str),
     /// The pod's ServiceAccount has no workload identity at the store's cloud provider.
     #[error("the store's ServiceAccount has no workload identity for {0}")]
@@ -51,8 +51,8 @@ pub enum StoreError {
     NotIdentified(#[source] object_store::Error),
     /// The endpoint is not Azure Blob Storage, so it must not receive the workload identity token.
     #[error(
-        "the store's ServiceAccount can only be used with Azure Blob Storage, not with {0}: remove \
-         endpoint from the store, or use an account key"
+        "the store's ServiceAccount can only be used with Azure Blob Storage, not with the \
+         endpoint {0}: remove endpoint from the store configuration, or use an account key"
     )]
     NotOfAzure(String),
     /// The store's configuration is invalid, or its directory cannot be opened.
@@ -63,8 +63,8 @@ pub enum StoreError {
     NotListed(#[source] object_store::Error),
     /// The bucket or container does not exist.
     #[error(
-        "{0} does not exist in the store: create it. If the endpoint URL includes that name, \
-         remove the name from the endpoint"
+        "{0} does not exist in the store: create it. If the endpoint URL includes the bucket or \
+         container name, remove the name from the endpoint instead"
     )]
     NoBucket(String, #[source] object_store::Error),
     /// No store type is configured.
@@ -269,7 +269,8 @@ async fn open_gcs_store(
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
         let token = required_env_var(context, STORE_TOKEN_FILE_ENV_VAR).map(str::to_owned);
         let (Some(provider), Ok(token)) = (provider, token) else {
-            return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider"));
+            return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider in the \
+                store configuration"));
         };
         let tokens =
             GoogleTokenProvider::new(context.http.clone(), provider.of_exchange, token, retry);

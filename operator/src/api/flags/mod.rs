@@ -48,7 +48,7 @@ const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
 /// The error for a spec that enables etcd's corruption check at start-up, which kubeadm's configuration enables.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would \
-     keep healthy members from starting. Remove it, and use spec.options.compactHashCheck to \
+     keep healthy members from starting. Remove the setting, and use spec.options.compactHashCheck to \
      detect corruption";
 
 #[derive(Clone, Copy)]
@@ -161,8 +161,8 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     }
     let names = SUPPORTED_FLAGS.map(|(name, ..)| name).join(", ");
     Some(format!(
-        "cannot be set, because the operator manages it or does not support it. Remove the flag. \
-         The supported flags are {names}"
+        "cannot be set, because the flag is either unsupported or managed by the operator. Remove \
+         the flag. The supported flags are {names}"
     ))
 }
 
@@ -171,8 +171,9 @@ fn feature_gate_advice(item: &str) -> String {
     let gate = item.split_once('=').map_or(item, |(gate, _)| gate).trim();
     let flag = SUPPORTED_FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
     match (flag, gate) {
-        (Some((flag, ..)), _) => format!("for {gate}, set the flag {flag}"),
-        (None, "CompactHashCheck") => format!("for {gate}, set spec.options.compactHashCheck"),
+        (Some((flag, ..)), _) => format!("instead of the feature gate {gate}, set the flag {flag}"),
+        (None, "CompactHashCheck") => format!("instead of the feature gate {gate}, set \
+            spec.options.compactHashCheck"),
         (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
         (None, _) => format!("{gate} is not supported: remove it"),
     }
@@ -202,8 +203,8 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
     if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {
         return Some(format!(
-            "distributed-tracing-sampling-rate counts samples per million spans: set it to at most \
-             {MAX_SAMPLING_RATE}"
+            "distributed-tracing-sampling-rate is too high: set it to at most {MAX_SAMPLING_RATE} \
+             (the unit is samples per million spans)"
         ));
     }
     if (value("tls-min-version"), value("tls-max-version")) == (Some("TLS1.3"), Some("TLS1.2")) {
@@ -407,8 +408,9 @@ mod tests {
         assert_eq!(why("--experimental-initial-corrupt-check", "true"), message);
         assert!(why("--feature-gates", "InitialCorruptCheck=true").ends_with(message));
         let gates = "LeaseCheckpoint=true, CompactHashCheck=false,Other=true";
-        let advice = "cannot be set directly; for LeaseCheckpoint, set the flag enable-lease-checkpoint; \
-             for CompactHashCheck, set spec.options.compactHashCheck; Other is not supported: remove it";
+        let advice = "cannot be set directly; instead of the feature gate LeaseCheckpoint, set \
+             the flag enable-lease-checkpoint; instead of the feature gate CompactHashCheck, \
+             set spec.options.compactHashCheck; Other is not supported: remove it";
         assert_eq!(why("feature-gates", gates), advice);
     }
 }
