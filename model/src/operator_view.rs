@@ -13,7 +13,7 @@ use crate::{
 /// The fixed time that every planner call receives.
 pub const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
-/// The time since the cluster last changed. The model also uses it as every pod's age, learner's age and downtime.
+/// The time since the cluster last changed. The model uses this one value for pod ages, learner ages and downtimes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeSinceChange {
     /// One second: shorter than every timeout of the planner.

@@ -19,7 +19,7 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReconcileOutcome {
-    /// The pass runs to its end. A failed action has no variant of its own: the operator keeps no record of it.
+    /// The pass runs to its end. Also covers a pass whose action fails, since the operator records no such failure.
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
@@ -102,8 +102,8 @@ fn apply_decision(
     Ok(after)
 }
 
-/// Models creating a cluster from prepared data: fills the volumes of `members` voters and records the cluster ID. Does
-/// nothing if an ID is already recorded, like the real operator. One model step suffices, as no member is running yet.
+/// Models the bootstrap: creates the data of the first `members` voters, and records the cluster ID. Does nothing if an
+/// ID is already recorded, like the real operator. This is a single step, because no member runs yet to interfere.
 fn bootstrap_from_seeded_volumes(world: &mut World, members: u8) {
     if world.kube.has_id {
         return;

@@ -23,7 +23,7 @@ pub struct SearchBounds {
     pub edits: u8,
     pub faults: u8,
     pub version: EtcdVersion,
-    /// The number of states after which the search stops incomplete.
+    /// The maximum number of states. A search that reaches this limit stops, and is reported as incomplete.
     pub states: usize,
 }
 
@@ -34,7 +34,7 @@ pub struct SearchProgress {
     /// The number of states whose successors have all been generated.
     pub done: usize,
     pub steps: u64,
-    /// The number of steps from an initial state to the current layer.
+    /// The current depth of the breadth-first search, in steps from an initial state.
     pub depth: usize,
     /// How often the planner has run, which is once for each distinct state that the operator observed.
     pub pictures: usize,
@@ -186,7 +186,7 @@ impl StateSpaceSearch<'_> {
         self.progress.pictures = self.decisions.planner_call_count();
     }
 
-    /// Checks that a state converges, and adds its new successors to `layer`.
+    /// Checks that `world` converges to the spec once faults stop, and queues its unvisited successors in `layer`.
     fn visit_state(
         &mut self,
         state: u32,

@@ -28,7 +28,7 @@ use crate::{
 const CLUSTER_ID: u64 = 0xc;
 const VOLUME_SIZE: &str = "1Gi";
 
-/// Converts views into planner inputs, and planner outputs back into the model's types.
+/// Converts an [`OperatorView`] into the planner's input, and the planner's output back into the model's types.
 pub struct PlannerTranslator {
     /// The planner's desired states, indexed by cluster size and then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],

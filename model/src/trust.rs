@@ -19,7 +19,7 @@ use operator::tls::{
 const CERT_HOLDER_COUNT: usize = 3;
 const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
-/// How far a CA change is backdated to make the operator assume that all clients have loaded the new CA bundle.
+/// The age that the model gives a CA change, so that the operator assumes all clients have loaded the new CA bundle.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
@@ -51,7 +51,7 @@ pub struct CertificateSigners {
 enum PropagationStage {
     /// The Secrets have just changed. The members and the user may still have the old certificate files mounted.
     New,
-    /// The user has the new files.
+    /// The user's client has received the updated certificate files.
     Arrived,
     /// The time that the operator allows for clients to load the new CA bundle has passed.
     Done,
@@ -278,8 +278,8 @@ impl<'a> CertificateFixtures<'a> {
         next
     }
 
-    /// Whether the CA bundles of certificate set `next` trust the server and peer certificates of set `shown`. The peer
-    /// client certificate is left out, because the operator cannot observe it. It always rotates with the other two.
+    /// Whether the server and peer certificates in the set `shown` are signed by CAs that the set `next` trusts. Skips
+    /// the peer client certificate, which the operator cannot observe, and which rotates with the other two.
     fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
         let (shown, next) = (&self.sets[shown], &self.sets[next]);
         next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)

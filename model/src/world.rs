@@ -38,7 +38,7 @@ states! {
     Published {
         /// Neither name nor client URLs: the member was added but has not started.
         Nothing,
-        /// Only the name, which initial members have from the bootstrap.
+        /// The member list has the name but no client URLs, as for an initial member that has not started yet.
         Name,
         /// The name and client URLs: the member has started.
         All,
@@ -167,7 +167,7 @@ pub struct StaleCache {
     pub same_pod: [bool; MAX_MEMBERS],
     /// For each ordinal, whether the cached PVC is the live PVC. Also true if neither exists.
     pub same_claim: [bool; MAX_MEMBERS],
-    /// Whether the pod template has been edited since the cache froze.
+    /// Whether the pod template has been edited since the cache stopped updating.
     pub edited: bool,
 }
 

@@ -28,9 +28,9 @@ const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// How far above its last revision a restored cluster starts if `RewriteOptions::begin_at` is too low to use.
-/// `begin_at` is derived from a clock, so a wrong clock can put it at or below the last revision. Starting there would
-/// make revisions go backwards.
+/// The amount added to the last revision to get a restored cluster's starting revision, if `RewriteOptions::begin_at`
+/// is unusable. `begin_at` is derived from a clock, so a wrong clock can put it at or below the last revision. Starting
+/// there would make revisions go backwards.
 const FALLBACK_REVISION_INCREASE: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.

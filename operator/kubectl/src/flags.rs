@@ -53,9 +53,9 @@ fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
     Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 
-/// Defines `--kube-as`, which sets the Kubernetes user to impersonate in the `shell` command. That command needs `--as`
-/// for the etcd user. The new flag has the same clap ID as the global `--as` flag. It therefore replaces the global
-/// flag, and its value still ends up in [`ConnectFlags`].
+/// Defines `--kube-as`, the `shell` command's flag for Kubernetes impersonation. In that command, `--as` names the etcd
+/// user instead. `--kube-as` reuses the clap ID of the global `--as` flag, so that it replaces that flag and its value
+/// still ends up in [`ConnectFlags`].
 fn kube_impersonation_flag() -> Arg {
     let flag = Arg::new("impersonate").long("kube-as").value_name("USER");
     flag.help("Kubernetes user to impersonate")

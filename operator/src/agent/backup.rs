@@ -132,9 +132,9 @@ pub(super) async fn find_existing_backup(
 
 /// Whether `job` asks for the stored backup `taken` instead of a new one. Both have the same name and cluster.
 ///
-/// True if both were requested at the same time. A later `job` may come from a recreated EtcdBackup, so it also matches
-/// if any of these holds: `job.only_found` forbids a new backup; both backups are scheduled; or `taken` has a higher
-/// revision than the cluster's current `revision`.
+/// True if the two request times are equal. Recreating an EtcdBackup gives it a later request time, so a later `job`
+/// also matches in three cases: (1) `job.only_found` forbids a new backup, (2) both backups are scheduled, or (3) the
+/// stored backup is ahead of the cluster's current `revision`.
 fn job_requests_stored_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
     let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
     let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
@@ -158,7 +158,8 @@ enum BackupRequestIntent {
     Other,
 }
 
-/// An EtcdBackup created this soon after its EtcdCluster is assumed to refer to an earlier cluster's stored backup.
+/// An EtcdBackup created within this time after its EtcdCluster is assumed to have been re-applied with the cluster. If
+/// an earlier cluster of the same name stored a backup with that name, the stored backup is reused.
 const REUSE_EARLIER_BACKUP_WITHIN: SignedDuration = SignedDuration::from_mins(10);
 /// An EtcdBackup created at least this long after its EtcdCluster is treated as a request for a new backup. An
 /// EtcdBackup created sooner may be an old object that the user re-applied after a disaster, and may thus refer to a

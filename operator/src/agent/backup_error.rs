@@ -13,7 +13,6 @@ use crate::{
     tls::TlsError,
 };
 
-/// An error while taking a full backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error(transparent)]
@@ -68,7 +67,7 @@ pub enum BackupError {
     /// An in-place restore is planned after this backup, but the store lacks usable files for the restore's target.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchError>),
-    /// A restore is planned after this backup, but no key decrypts its files. Takes precedence over any backup error.
+    /// No key decrypts the files for the restore that follows this backup. Reported even if the backup also failed.
     #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchError>),
     #[error("failed to compress or encrypt the snapshot")]

@@ -58,7 +58,7 @@ pub(super) async fn run_fetch(
 }
 
 /// Checks that the snapshot fits the backend quota, then empties the new member's data directory. Call this only once
-/// the snapshot is complete in `staging`. If the download had failed, the old data could have been the last copy.
+/// the snapshot is complete in `staging`: until then, the old data on the volume may be the only usable copy.
 async fn check_quota_and_clear_volume(
     job: &FetchJob,
     backup: Manifest,

@@ -14,7 +14,6 @@ pub enum HttpClientError {
     /// `ca.crt` in the store's Secret exists but cannot be read.
     #[error("failed to read ca.crt from the store's Secret")]
     Unreadable(#[source] io::Error),
-    /// `ca.crt` in the store's Secret contains no valid certificate.
     #[error(
         "ca.crt in the store's Secret is not a valid certificate: provide PEM text that begins \
          with -----BEGIN CERTIFICATE-----"

@@ -110,8 +110,8 @@ pub struct BackupJob {
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: ClusterPath,
-    /// Creation time of the EtcdCluster. A backup requested within 10 minutes after this time is not taken again if an
-    /// earlier cluster of the same name has already stored a backup called --name.
+    /// Creation time of the EtcdCluster. If --time is less than 10 minutes later, and an earlier cluster of the same
+    /// name has stored a backup called --name, reuse that backup instead of taking a new one.
     #[arg(long)]
     pub cluster_since: Option<jiff::Timestamp>,
     /// Never take a new backup; only find the named one in the store. Used if the backup is older than the cluster.
@@ -129,10 +129,10 @@ pub struct BackupJob {
     /// Name of a backup that is in use and must be kept regardless of the retention policy.
     #[arg(long)]
     pub spare: Option<String>,
-    /// Number of quorum recoveries of the cluster so far. Without it, continuous backup cannot build on this backup.
+    /// Number of quorum recoveries of the cluster so far. Required if continuous backup is to start from this backup.
     #[arg(long)]
     pub recoveries: Option<u32>,
-    /// Target (revision or time) of a restore planned after this backup. Fail if the store cannot restore that target.
+    /// Revision or time that will be restored after this backup. Fail if the store lacks the data for that restore.
     #[arg(long)]
     pub leads_to: Option<RestoreTarget>,
     /// Backup (a name or `@latest`) to be restored afterwards. Fail if the --identity keys cannot decrypt that backup.
@@ -150,7 +150,7 @@ pub struct BackupJob {
     /// Encrypt to this `age` public key; may be repeated.
     #[arg(long = "recipient", value_name = "KEY")]
     pub recipients: Vec<String>,
-    /// Hours of point-in-time recovery to preserve. The newest backup that is older than this is never pruned.
+    /// Point-in-time recovery window in hours. The last backup from before the window is never pruned.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
     /// Directory for temporary files.

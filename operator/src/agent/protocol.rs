@@ -46,8 +46,7 @@ pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 /// The name of the log archiver's metric that reports the last revision saved to the backup store.
 pub(crate) const SAVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
 
-/// Environment variables that configure an agent's TLS connection to etcd: the CA bundle, the expected server name, and
-/// the client certificate and key.
+/// The environment variable with the CA bundle that an agent uses to verify etcd's server certificate.
 pub(crate) const CA_ENV_VAR: &str = "ETCD_CA";
 pub(crate) const SERVER_NAME_ENV_VAR: &str = "ETCD_SERVER_NAME";
 pub(crate) const CLIENT_CERT_ENV_VAR: &str = "ETCD_CERT";
@@ -139,7 +138,7 @@ pub(super) fn append_failure_reason(message: &str, reason: BackupWaitReason) -> 
     format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
-/// Splits an agent's failure message into its text and its reason code. Only current agents append such a code.
+/// Splits an agent's failure message into its text and its reason code. Agents of older releases append no code.
 pub(crate) fn split_failure_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
     let Some((text, name)) = message.rsplit_once(REASON_SEPARATOR) else { return (message, None) };
     let reason = serde_json::from_value(Value::from(name.trim()));

@@ -179,7 +179,7 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
     Vec::new()
 }
 
-/// Turns the "no checksum" error in `checked` into `Ok(None)` if the file may be a member's `db` file, which has none.
+/// Accepts a file without a checksum, as `Ok(None)`, if its size fits a member's `db` file. Such files have none.
 fn allow_missing_checksum(
     checked: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,

@@ -37,7 +37,7 @@ const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
 pub(super) const MAX_CONCURRENT_DOWNLOADS: usize = 8;
 const DOWNLOAD_BUFFER_BYTES: usize = 1 << 20;
 
-/// Downloads and decrypts change log files into the staging directory. Replaying them later reads each file twice.
+/// Downloads and decrypts change log files into `staging`. They are kept locally because the replay reads them twice.
 pub(super) async fn download_log_files(
     store: &Arc<dyn ObjectStore>,
     files: Vec<Path>,

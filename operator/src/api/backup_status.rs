@@ -20,7 +20,7 @@ pub struct BackupStatus {
     /// Revision up to which the latest backup contains every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// Scheduled start time of the most recently started scheduled backup.
+    /// Time at which the latest scheduled backup that the operator started was due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,
@@ -52,7 +52,7 @@ pub struct ContinuousStatus {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillStatus {
-    /// Scheduled start time of the most recently started restore test (drill).
+    /// Time at which the latest restore test (drill) that the operator started was due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,

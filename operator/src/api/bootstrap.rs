@@ -26,9 +26,10 @@ pub struct Join {
     /// discovered from it.
     #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 512)))]
     pub endpoints: Vec<String>,
-    /// Secret in the same namespace, if the running cluster has TLS or authentication. For the operator's access, it has
-    /// `ca.crt`, `tls.crt` and `tls.key` of a client, or `username` and `password`, or both. If peers use TLS, it also
-    /// has `peer-ca.crt` and, unless the old members trust this cluster's peer CA, `peer-ca.key`. Requires `spec.tls`.
+    /// Secret in the same namespace, needed if the running cluster uses TLS or authentication. Requires `spec.tls`. For
+    /// the operator's access, provide a client's `ca.crt`, `tls.crt` and `tls.key`, or `username` and `password`, or
+    /// both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit `peer-ca.key` if the old members trust
+    /// this cluster's peer CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretReference>,
 }

@@ -147,7 +147,7 @@ pub struct EtcdClusterSpec {
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 
-    /// True if the spec is invalid but seems to ask for encrypted backups. Backups then pause, so none is unencrypted.
+    /// Whether the spec is invalid but seems to request encryption. If so, backups pause rather than run unencrypted.
     #[serde(skip_serializing_if = "super::always_skip")]
     #[schemars(skip)]
     pub(crate) encryption_unclear: bool,

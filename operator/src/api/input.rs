@@ -281,8 +281,8 @@ impl SpecParser<'_> {
     }
 }
 
-/// Removes a default that the API server added because the user miscapitalized a field. For example, with an older CRD,
-/// `Size` gets a default `size` added next to it. That `size` must go, or it would override the user's value.
+/// Removes API server defaults that would override a miscapitalized field. For example, if the user writes `Size` under
+/// an older CRD, the API server adds the default `size`. Removing `size` lets the user's value take effect.
 fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return written };
     let is_shadowing = |name: &&String| {

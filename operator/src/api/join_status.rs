@@ -10,16 +10,16 @@ use super::schema;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinStatus {
-    /// Whether the joined cluster had etcd authentication enabled. The operator never disables it, and keeps the client
-    /// certificates with which it logs in.
+    /// Whether the joined cluster had etcd authentication enabled. If so, the operator never disables authentication,
+    /// and keeps the client certificates that it needs to log in.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub authentication: bool,
-    /// etcd users that belonged to EtcdUsers of the joined cluster. The operator leaves each unchanged until this
-    /// cluster has an EtcdUser with its name.
+    /// etcd users that were managed through EtcdUser objects in the joined cluster. The operator does not change such a
+    /// user until this cluster has an EtcdUser of the same name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<String>,
-    /// When the operator saw the approval to remove external members. The removal waits for a backup from after this
-    /// time. Set only if `spec.backup` is.
+    /// When the operator saw the approval to remove the external members. They are removed only after a backup newer
+    /// than this time is complete. Absent if `spec.backup` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub removal_approved_at: Option<Time>,

@@ -28,7 +28,7 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
     "x-kubernetes-validations",
 ];
 
-/// An object that has one of these fields may be abbreviated to a scalar, as in `tls: true` or `clusterRef: demo`.
+/// Field names that identify the spec objects which users may write as a scalar: `tls: true`, `clusterRef: demo`.
 const SHORTHAND_PARENT_MARKER_FIELDS: [&str; 5] =
     ["clientsFrom", "mode", "name", "schedule", "size"];
 
@@ -148,9 +148,9 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a type hint, such as "A number.", to a field's description. Set `loses_type` if the schema's `type` will be
-/// removed, after which `kubectl explain` shows only `<Object>`. If the field has no description, the hint becomes its
-/// description, but only when `loses_type` is set.
+/// Appends a type hint, such as "A number.", to a field's description. `loses_type` means that the field's `type` will
+/// be removed from the schema, so `kubectl explain` will show only `<Object>`. Such a field gets the hint even if it
+/// has no description.
 fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

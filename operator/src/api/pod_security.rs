@@ -110,8 +110,8 @@ const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
 pub(super) type RejectFn<'a> = dyn FnMut(&str, &str, &str) + 'a;
 
 impl PodTemplate {
-    /// Calls `reject` for each privileged setting. Also works on an invalid template, which has not been through
-    /// `with_spec_fields_hoisted`.
+    /// Calls `reject` for each privileged setting. The template may be invalid, and the caller need not call
+    /// `with_spec_fields_hoisted` first.
     pub(super) fn find_privileged_settings(&self, reject: &mut RejectFn<'_>) {
         let path = "spec.podTemplate.spec";
         if let Value::Object(context) = json!(self.security_context) {
@@ -185,8 +185,8 @@ fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut RejectF
     }
 }
 
-/// Returns the first strategic merge patch directive. Validation accepts one with an empty value, such as
-/// `$retainKeys: []`, which could remove the operator's own security settings in a patch.
+/// Returns the first strategic merge patch directive in `object`, such as `$retainKeys`. A directive could remove the
+/// operator's security settings from a pod, and ordinary validation lets one through if its value is empty.
 fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
     fn find_directive_in_value(value: &Value) -> Option<&String> {
         match value {

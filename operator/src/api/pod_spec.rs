@@ -251,7 +251,7 @@ fn merge_etcd_container(etcd: &mut Value, container: &Value) {
     }
 }
 
-/// Keeps one environment variable of each name: the last one, at the position of the first.
+/// Removes duplicate environment variables. A later definition replaces the first one in place.
 fn override_repeated_variables(variables: &mut Vec<Value>) {
     let mut positions = BTreeMap::new();
     for variable in std::mem::take(variables) {

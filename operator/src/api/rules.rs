@@ -17,7 +17,7 @@ use super::{
 /// rejects it in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
-/// The maximum number of pod labels, as in the schema. Needed because choosing a backup pod's labels is quadratic.
+/// The maximum number of pod labels, as in the schema. Bounds the quadratic cost of choosing a backup pod's labels.
 const MAX_POD_LABELS: usize = 64;
 
 pub(super) type ValidationErrors = Vec<String>;

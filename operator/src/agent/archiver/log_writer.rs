@@ -42,7 +42,7 @@ pub(super) struct LogWriter {
     stored: Timestamp,
     /// The writes of the last archived revision, or empty if unknown. A new watch must deliver the same writes for it.
     writes: RevisionWrites,
-    /// A hash of the last archived revision, set on resuming an encrypted log. A new watch is checked against it.
+    /// A hash of the last archived revision, to verify a new watch. Set only when resuming an encrypted log.
     fingerprint: Option<RevisionFingerprint>,
     recipients: Option<Recipients>,
     bytes: u64,
@@ -191,7 +191,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Whether `writes` from a new watch match the last archived revision. Writes lost to compaction are allowed.
+    /// Whether `writes`, which a new watch resent for the last archived revision, match what was archived. `writes` may
+    /// be incomplete, because etcd may have compacted some of them.
     fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
         if let Some(fingerprint) = self.fingerprint {
             return fingerprint == RevisionFingerprint::from_writes(writes);

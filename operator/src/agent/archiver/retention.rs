@@ -100,7 +100,8 @@ struct BackupsAndLogEnd {
 }
 
 impl BackupsAndLogEnd {
-    /// Returns the revision of the newest backup taken by the time `oldest`, or else of the first backup, or else 0.
+    /// Returns the revision of the backup that a restore to the given time starts from: the newest one at or before
+    /// that time. Falls back to the oldest backup, or to 0 if there are no backups.
     fn base_backup_revision_at(&self, oldest: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= oldest).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)

@@ -28,7 +28,7 @@ pub(in super::super) const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 /// The size of one read of a zip archive from the store.
 const ZIP_READ_BYTES: usize = 8 << 20;
 
-/// Streams the snapshot in `file`, whose first bytes are `header`. A compressed file may unpack to `limit` bytes.
+/// Streams the unpacked snapshot in `file`. `header` is the file's first bytes. `limit` caps the decompressed size.
 pub(in super::super) async fn unpack_snapshot_file(
     store: &Arc<dyn ObjectStore>,
     file: &ObjectMeta,

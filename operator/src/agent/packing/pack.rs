@@ -1,6 +1,6 @@
 //! Compresses and encrypts a file as a stream.
 //!
-//! Invariants: an invalid `age` public key is an error. The file is never written without that key, or unencrypted.
+//! Invariants: an invalid `age` public key is an error. The key is never skipped, and neither is encryption.
 
 use std::{
     io::{self, Write},

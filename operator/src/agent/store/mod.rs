@@ -33,7 +33,6 @@ use crate::{
     error::error_chain_to_string,
 };
 
-/// An error while opening a backup store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The credentials Secret lacks a required key.

@@ -46,7 +46,7 @@ const GO_UINT32_FLAG_TYPE: FlagType = NumberUpTo(u32::MAX as u64);
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
-/// The error for a spec that enables etcd's corruption check at start-up, which kubeadm's configuration enables.
+/// The error for `initial-corrupt-check`. Users may copy that flag from kubeadm's etcd configuration, which sets it.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would \
      keep healthy members from starting. Remove the setting, and use spec.options.compactHashCheck to \
      detect corruption";
