@@ -64,9 +64,9 @@ struct VisitedStates {
 }
 
 impl VisitedStates {
-    fn insert_if_new(&mut self, print: u64, from: u32) -> Option<u32> {
-        self.prints.insert(print).then(|| {
-            self.in_order.push(print);
+    fn insert_if_new(&mut self, fingerprint: u64, from: u32) -> Option<u32> {
+        self.prints.insert(fingerprint).then(|| {
+            self.in_order.push(fingerprint);
             self.from.push(from);
             to_state_id(self.in_order.len() - 1)
         })

@@ -56,10 +56,10 @@ impl KeyHasher {
 }
 
 pub async fn hash_kv(database: &Database) -> Result<HashKvResult, ReadError> {
-    hash_kv_with_limit(database, MAX_KEYS_IN_MEMORY).await
+    hash_kv_in_passes(database, MAX_KEYS_IN_MEMORY).await
 }
 
-async fn hash_kv_with_limit(
+async fn hash_kv_in_passes(
     database: &Database,
     max_keys: usize,
 ) -> Result<HashKvResult, ReadError> {
@@ -103,13 +103,13 @@ impl RetainedVersions {
         bits.is_some_and(|bits| bits & (1 << (number % 64)) != 0)
     }
 
-    fn set_row_retained(&mut self, number: u64, to: bool) {
+    fn set_row_retained(&mut self, number: u64, is_retained: bool) {
         let at = (number / 64) as usize;
         if self.bits.len() <= at {
             self.bits.resize(at + 1, 0);
         }
         let bit = 1 << (number % 64);
-        self.bits[at] = if to { self.bits[at] | bit } else { self.bits[at] & !bit };
+        self.bits[at] = if is_retained { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
     /// Finds the rows at or below revision `compacted` that survive compaction. A row survives if it is still its key's

@@ -282,7 +282,7 @@ impl Rewriter<'_> {
         pages.writer.end_bucket(KEY_BUCKET);
         let compacted = self.edit.begin_at.map(|_| Row {
             key: SCHEDULED_COMPACTION_KEY.into(),
-            value: revision_from_main(revision).to_bytes(),
+            value: revision_with_zero_sub(revision).to_bytes(),
         });
         for bucket in self.from.buckets().await? {
             let rows = self.from.rows(&bucket).await?;
@@ -341,7 +341,7 @@ impl Rewriter<'_> {
         if let Some(begin_at) = self.edit.begin_at {
             let fallback = last.saturating_add(FALLBACK_REVISION_INCREASE);
             last = if begin_at > last { begin_at } else { fallback };
-            let (key, value) = (revision_from_main(last).to_bytes(), Bytes::new());
+            let (key, value) = (revision_with_zero_sub(last).to_bytes(), Bytes::new());
             pages.write_row(Row { key, value }).await?;
         }
         Ok((last, leases))
@@ -410,6 +410,6 @@ fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteEr
     Ok(())
 }
 
-fn revision_from_main(main: i64) -> Revision {
+fn revision_with_zero_sub(main: i64) -> Revision {
     Revision { main, ..Revision::default() }
 }

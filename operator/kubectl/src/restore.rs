@@ -55,9 +55,9 @@ pub async fn restore_with_timeout(
 ) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
-        Some(_) if backup == LATEST_RESTORE_TARGET => describe_valid_latest_target(&cluster)?,
-        Some(target) => describe_valid_point_in_time(&cluster, target)?,
-        None => describe_valid_backup_target(session, &cluster, backup).await?,
+        Some(_) if backup == LATEST_RESTORE_TARGET => check_and_describe_latest(&cluster)?,
+        Some(target) => check_and_describe_point_in_time(&cluster, target)?,
+        None => check_and_describe_backup(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
         let resume = session.format_plugin_command("resume", name);
@@ -93,7 +93,7 @@ pub async fn restore_with_timeout(
     ))
 }
 
-fn describe_valid_latest_target(cluster: &EtcdCluster) -> Result<String, PluginError> {
+fn check_and_describe_latest(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
         let why =
             "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
@@ -113,7 +113,7 @@ fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> 
     Ok(())
 }
 
-fn describe_valid_point_in_time(cluster: &EtcdCluster, text: &str) -> Result<String, PluginError> {
+fn check_and_describe_point_in_time(cluster: &EtcdCluster, text: &str) -> Result<String, PluginError> {
     let target =
         text.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
@@ -129,7 +129,7 @@ fn describe_valid_point_in_time(cluster: &EtcdCluster, text: &str) -> Result<Str
     })
 }
 
-async fn describe_valid_backup_target(
+async fn check_and_describe_backup(
     session: &Session,
     cluster: &EtcdCluster,
     backup: &str,

@@ -153,7 +153,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
     let name = cluster.name_any();
     let explained = explain(&session.backend, &session.domain, &session.namespace, &name).await;
     let why = match &explained {
-        Ok(explanation) => error_if_no_member_responds(explanation).map(str::to_owned),
+        Ok(explanation) => first_error_if_all_members_fail(explanation).map(str::to_owned),
         Err(failure) => Some(error_chain_to_string(failure)),
     };
     match (explained, why) {
@@ -168,7 +168,7 @@ async fn describe_members(session: &Session, cluster: &EtcdCluster) -> String {
 
 /// Returns the query error of the first running member, but only if the queries to all running members failed. When
 /// they all fail, port forwarding is probably broken.
-fn error_if_no_member_responds(explanation: &Explanation) -> Option<&str> {
+fn first_error_if_all_members_fail(explanation: &Explanation) -> Option<&str> {
     let mut running =
         explanation.members.iter().filter(|it| it.has_query_failed.is_some()).peekable();
     let first = running.peek()?.says.as_str();

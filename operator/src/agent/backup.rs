@@ -100,7 +100,7 @@ pub(super) async fn find_existing_backup(
     let any = super::ClusterPath { uid: None, ..job.cluster.clone() };
     let clusters = match list_files_by_uid(store, &any, job.store.prefix()).await {
         // The request can only mean a new backup, so the listing is not needed.
-        Err(CatalogError::NotListed(_)) if can_only_mean_new_backup(job) => return Ok(None),
+        Err(CatalogError::NotListed(_)) if is_request_for_new_backup(job) => return Ok(None),
         clusters => clusters?,
     };
     let (mut found, mut is_used) = (Vec::new(), false);
@@ -110,7 +110,7 @@ pub(super) async fn find_existing_backup(
         if job.cluster.uid.as_ref() == Some(&uid) {
             is_used = backups.len() > 0;
             if let Some(this) =
-                backups.find(|it| job_requests_stored_backup(job, revision, &it.manifest))
+                backups.find(|it| is_request_for_stored_backup(job, revision, &it.manifest))
             {
                 return Ok(Some(this));
             }
@@ -130,21 +130,21 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `job` asks for the stored backup `taken` instead of a new one. Both have the same name and cluster.
+/// Whether `job` asks for the existing backup `stored` instead of a new one. Both have the same name and cluster.
 ///
 /// True if the two request times are equal. Recreating an EtcdBackup gives it a later request time, so a later `job`
 /// also matches in three cases: (1) `job.only_found` forbids a new backup, (2) both backups are scheduled, or (3) the
 /// stored backup is ahead of the cluster's current `revision`.
-fn job_requests_stored_backup(job: &BackupJob, revision: i64, taken: &Manifest) -> bool {
-    let is_known = job.only_found || (taken.scheduled && job.keep.is_some());
-    let is_copy = taken.time < job.time && (is_known || taken.revision > revision);
-    taken.time == job.time || is_copy
+fn is_request_for_stored_backup(job: &BackupJob, revision: i64, stored: &Manifest) -> bool {
+    let is_known = job.only_found || (stored.scheduled && job.keep.is_some());
+    let is_copy = stored.time < job.time && (is_known || stored.revision > revision);
+    stored.time == job.time || is_copy
 }
 
-/// Whether the backup `taken`, stored by another cluster with the same name, is older than the current cluster. Only
+/// Whether the backup `stored`, taken by another cluster with the same name, is older than the current cluster. Only
 /// such a backup may be reused. A newer one may come from a cluster that is still running and shares the store.
-fn backup_predates_cluster(job: &BackupJob, taken: &Manifest) -> bool {
-    taken.time < job.cluster_since.unwrap_or(job.time)
+fn backup_predates_cluster(job: &BackupJob, stored: &Manifest) -> bool {
+    stored.time < job.cluster_since.unwrap_or(job.time)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,7 +167,7 @@ const REUSE_EARLIER_BACKUP_WITHIN: SignedDuration = SignedDuration::from_mins(10
 const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.
-fn can_only_mean_new_backup(job: &BackupJob) -> bool {
+fn is_request_for_new_backup(job: &BackupJob) -> bool {
     !job.only_found
         && (job.keep.is_some() || infer_request_intent(job) == BackupRequestIntent::Other)
 }
@@ -251,7 +251,7 @@ mod tests {
     }
 
     fn matches_request(revision: i64, taken: &Manifest) -> bool {
-        job_requests_stored_backup(&backup_job(taken.scheduled), revision, taken)
+        is_request_for_stored_backup(&backup_job(taken.scheduled), revision, taken)
     }
 
     #[test]

@@ -219,7 +219,7 @@ impl fmt::Display for LatestStateIncomplete {
 /// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RawSnapshotError {
-    #[error("file {file} was not found in the store{}", describe_nearby_files(.nearby))]
+    #[error("file {file} was not found in the store{}", format_found_instead_hint(.nearby))]
     NotFound {
         file: String,
         /// Files near the missing snapshot, listed to help the user correct the path.
@@ -232,7 +232,7 @@ pub enum RawSnapshotError {
     )]
     InUse(String),
     #[error("data directory {folder} was not found on the volume{}: specify the directory that \
-         contains `member` as a subdirectory", describe_nearby_files(.nearby))]
+         contains `member` as a subdirectory", format_found_instead_hint(.nearby))]
     NoDataDir {
         folder: String,
         /// Files near the missing data directory, listed to help the user correct the path.
@@ -262,7 +262,7 @@ pub enum RawSnapshotError {
     },
 }
 
-fn describe_nearby_files(names: &[String]) -> String {
+fn format_found_instead_hint(names: &[String]) -> String {
     match names {
         [] => " (no other files found)".to_owned(),
         names => format!(" (found instead: {})", names.join(", ")),

@@ -106,9 +106,9 @@ impl ClusterPath {
     }
 }
 
-pub(super) fn replace_suffix(file: &Path, suffix: &str, other: &str) -> Path {
+pub(super) fn replace_suffix(file: &Path, suffix: &str, new_suffix: &str) -> Path {
     let stem = file.as_ref().strip_suffix(suffix);
-    let path = Path::parse(format!("{}{other}", stem.unwrap_or(file.as_ref())));
+    let path = Path::parse(format!("{}{new_suffix}", stem.unwrap_or(file.as_ref())));
     path.expect("replacing the suffix keeps a path valid")
 }
 

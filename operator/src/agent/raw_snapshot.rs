@@ -31,8 +31,8 @@ const MAX_LISTED_FILES: usize = 5;
 /// Returns the maximum unpacked size of a compressed snapshot, so that a small file cannot fill the node's disk. The
 /// limit is above the backend `quota`, because a snapshot includes free pages, which the restore drops.
 fn unpacked_size_limit(quota: Option<u64>) -> u64 {
-    const MIN_LIMIT_BYTES: u64 = 10 << 30;
-    quota.unwrap_or_default().saturating_mul(2).max(MIN_LIMIT_BYTES)
+    const MIN_UNPACKED_LIMIT_BYTES: u64 = 10 << 30;
+    quota.unwrap_or_default().saturating_mul(2).max(MIN_UNPACKED_LIMIT_BYTES)
 }
 
 /// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.

@@ -94,7 +94,7 @@ pub(super) async fn download_snapshot(
     let mut stream = client.snapshot().await.map_err(stream_error)?;
     let mut writer = multipart_writer(staging, file, 0);
     let received = receive_and_verify(&mut stream, &mut writer).await;
-    finish_or_abort(writer, received).await.map_err(SnapshotError::Staging)?
+    finish_or_abort_upload(writer, received).await.map_err(SnapshotError::Staging)?
 }
 
 async fn receive_and_verify(
@@ -135,7 +135,7 @@ fn upload_part_size(size: u64) -> u64 {
 }
 
 /// Completes the upload if `written` is `Ok`. Otherwise aborts it, because stores keep and bill for incomplete parts.
-pub(super) async fn finish_or_abort<T, E>(
+pub(super) async fn finish_or_abort_upload<T, E>(
     mut writer: BufWriter,
     written: Result<T, E>,
 ) -> object_store::Result<Result<T, E>> {
@@ -273,7 +273,7 @@ mod tests {
             }
         };
         let written: Result<()> = written.await;
-        let closed = finish_or_abort(writer, written).await;
+        let closed = finish_or_abort_upload(writer, written).await;
         assert!(closed.expect("nothing else is wrong").is_err());
         assert!(bucket.0.load(Ordering::Relaxed));
     }

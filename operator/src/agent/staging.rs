@@ -62,7 +62,7 @@ pub(super) async fn download_log_files(
             Ok(())
         };
         let copied: Result<(), FetchError> = copied.await;
-        snapshot::finish_or_abort(writer, copied).await.map_err(written)??;
+        snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)??;
         Ok(to)
     };
     let downloads = stream::iter(files.into_iter().enumerate()).map(download);
@@ -115,7 +115,7 @@ pub(super) async fn stage_snapshot<T>(
         verify(check.finish())
     };
     let copied = copied.await;
-    snapshot::finish_or_abort(writer, copied).await.map_err(written)?
+    snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)?
 }
 
 /// Builds the snapshot to restore by applying `edit` to the downloaded snapshot, then deletes the downloaded files. If

@@ -45,7 +45,7 @@ pub(super) async fn upload_snapshot(
         Ok(sent)
     };
     let copied: Result<u64, BackupError> = copied.await;
-    let sent = snapshot::finish_or_abort(writer, copied).await.map_err(failed)??;
+    let sent = snapshot::finish_or_abort_upload(writer, copied).await.map_err(failed)??;
     let found = store.head(&path).await.map_err(failed)?.size;
     if found != sent {
         return Err(BackupError::Cut { path: manifest.path.clone(), found, sent });

@@ -65,7 +65,7 @@ pub struct Continuous {
     #[schemars(length(min = 2, max = 32))]
     pub interval: String,
     /// Length of the point-in-time recovery window, for example `36h` or `7d`.
-    #[serde(default = "default_keep")]
+    #[serde(default = "default_recovery_window")]
     #[schemars(length(min = 2, max = 32))]
     pub keep: String,
 }
@@ -74,13 +74,13 @@ fn default_interval() -> String {
     "10s".to_owned()
 }
 
-fn default_keep() -> String {
+fn default_recovery_window() -> String {
     "7d".to_owned()
 }
 
 impl Default for Continuous {
     fn default() -> Self {
-        Self { interval: default_interval(), keep: default_keep() }
+        Self { interval: default_interval(), keep: default_recovery_window() }
     }
 }
 
@@ -108,33 +108,33 @@ fn parse_duration(text: &str) -> Option<SignedDuration> {
 #[serde(rename_all = "camelCase")]
 pub struct Keep {
     /// Number of most recent backups to keep.
-    #[serde(default = "default_last")]
+    #[serde(default = "default_keep_last")]
     #[schemars(range(min = 0, max = 1000))]
     pub last: u32,
     /// Number of days for which to keep the last backup of the day.
-    #[serde(default = "default_daily")]
+    #[serde(default = "default_keep_daily")]
     #[schemars(range(min = 0, max = 1000))]
     pub daily: u32,
     /// Number of weeks for which to keep the last backup of the week.
-    #[serde(default = "default_weekly")]
+    #[serde(default = "default_keep_weekly")]
     #[schemars(range(min = 0, max = 1000))]
     pub weekly: u32,
 }
 
-fn default_last() -> u32 {
+fn default_keep_last() -> u32 {
     8
 }
 
-fn default_daily() -> u32 {
+fn default_keep_daily() -> u32 {
     7
 }
 
-fn default_weekly() -> u32 {
+fn default_keep_weekly() -> u32 {
     4
 }
 
 impl Default for Keep {
     fn default() -> Self {
-        Self { last: default_last(), daily: default_daily(), weekly: default_weekly() }
+        Self { last: default_keep_last(), daily: default_keep_daily(), weekly: default_keep_weekly() }
     }
 }

@@ -133,7 +133,7 @@ impl SpecParser<'_> {
             Value::Bool(true) => Map::new(),
             bare => {
                 let shorthand = SCALAR_SHORTHAND_FIELDS.into_iter().find(|name| has(name));
-                let Some(name) = shorthand.filter(|_| can_be_shorthand(&bare, path)) else {
+                let Some(name) = shorthand.filter(|_| is_scalar_shorthand_allowed(&bare, path)) else {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
                     let message = format!("{path} is {bare}: expected an object (fields: {names})");
@@ -298,7 +298,7 @@ fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> M
 
 /// Whether the user may write the single value `bare` in place of the object at `path`, as in `storage: 8Gi`. An array
 /// is never accepted as such a shorthand, and `spec` itself has no shorthand.
-fn can_be_shorthand(bare: &Value, path: &str) -> bool {
+fn is_scalar_shorthand_allowed(bare: &Value, path: &str) -> bool {
     !bare.is_array() && path.contains('.')
 }
 

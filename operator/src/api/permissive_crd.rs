@@ -29,7 +29,7 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 ];
 
 /// Field names that identify the spec objects which users may write as a scalar: `tls: true`, `clusterRef: demo`.
-const SHORTHAND_PARENT_MARKER_FIELDS: [&str; 5] =
+const FIELDS_OF_SHORTHAND_OBJECTS: [&str; 5] =
     ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
@@ -71,7 +71,7 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
         strip_validation_rules(&mut schema["properties"]["status"]);
         let spec = &mut schema["properties"]["spec"];
         relax_schema(spec, retained);
-        set_required_schema_type(spec, "object");
+        enforce_schema_type(spec, "object");
         if !retained.contains(&"type") {
             spec[PRESERVE_UNKNOWN_FIELDS] = json!(true);
             let fields = spec["properties"].as_object_mut().into_iter().flatten();
@@ -80,7 +80,7 @@ pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceD
             fields.for_each(|(_, field)| strip_defaults(field));
         }
         if scales {
-            set_required_schema_type(&mut spec["properties"]["size"], "integer");
+            enforce_schema_type(&mut spec["properties"]["size"], "integer");
         }
     }
     serde_json::from_value(relaxed).unwrap_or(definition)
@@ -102,7 +102,7 @@ fn strip_validation_rules(schema: &mut Value) {
     }
 }
 
-fn set_required_schema_type(schema: &mut Value, kind: &str) {
+fn enforce_schema_type(schema: &mut Value, kind: &str) {
     if let Some(schema) = schema.as_object_mut() {
         schema.remove(PRESERVE_UNKNOWN_FIELDS);
         schema.insert("type".to_owned(), json!(kind));
@@ -114,7 +114,7 @@ fn relax_schema(schema: &mut Value, retained: &[&str]) {
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
     let loses_type = !retained.contains(&"type")
-        && (!is_group || SHORTHAND_PARENT_MARKER_FIELDS.iter().any(has));
+        && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
     append_type_hint(schema, loses_type);
     let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !retained.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));

@@ -12,45 +12,45 @@ use super::{PodTemplate, field_selector::select_fields};
 /// A field pattern (see [`select_fields`]), a predicate for the allowed values, and the advice shown for a violation.
 type FieldRule = (&'static str, fn(&Value) -> bool, &'static str);
 
-const REMOVE: &str = "remove it";
-const USE_CONFINED_PROFILE: &str = "use RuntimeDefault or Localhost";
+const REMOVAL_ADVICE: &str = "remove it";
+const CONFINED_PROFILE_ADVICE: &str = "use RuntimeDefault or Localhost";
 
 const POD_RULES: [FieldRule; 4] = [
-    ("hostNetwork", is_false, REMOVE),
-    ("hostPID", is_false, REMOVE),
-    ("hostIPC", is_false, REMOVE),
+    ("hostNetwork", is_false, REMOVAL_ADVICE),
+    ("hostPID", is_false, REMOVAL_ADVICE),
+    ("hostIPC", is_false, REMOVAL_ADVICE),
     ("nodeName", is_empty, "use nodeSelector or affinity"),
 ];
 
 const CONTAINER_RULES: [FieldRule; 11] = [
-    ("ports[].hostPort", |it| *it == 0, REMOVE),
-    ("livenessProbe.httpGet.host", is_empty, REMOVE),
-    ("livenessProbe.tcpSocket.host", is_empty, REMOVE),
-    ("readinessProbe.httpGet.host", is_empty, REMOVE),
-    ("readinessProbe.tcpSocket.host", is_empty, REMOVE),
-    ("startupProbe.httpGet.host", is_empty, REMOVE),
-    ("startupProbe.tcpSocket.host", is_empty, REMOVE),
-    ("lifecycle.postStart.httpGet.host", is_empty, REMOVE),
-    ("lifecycle.postStart.tcpSocket.host", is_empty, REMOVE),
-    ("lifecycle.preStop.httpGet.host", is_empty, REMOVE),
-    ("lifecycle.preStop.tcpSocket.host", is_empty, REMOVE),
+    ("ports[].hostPort", |it| *it == 0, REMOVAL_ADVICE),
+    ("livenessProbe.httpGet.host", is_empty, REMOVAL_ADVICE),
+    ("livenessProbe.tcpSocket.host", is_empty, REMOVAL_ADVICE),
+    ("readinessProbe.httpGet.host", is_empty, REMOVAL_ADVICE),
+    ("readinessProbe.tcpSocket.host", is_empty, REMOVAL_ADVICE),
+    ("startupProbe.httpGet.host", is_empty, REMOVAL_ADVICE),
+    ("startupProbe.tcpSocket.host", is_empty, REMOVAL_ADVICE),
+    ("lifecycle.postStart.httpGet.host", is_empty, REMOVAL_ADVICE),
+    ("lifecycle.postStart.tcpSocket.host", is_empty, REMOVAL_ADVICE),
+    ("lifecycle.preStop.httpGet.host", is_empty, REMOVAL_ADVICE),
+    ("lifecycle.preStop.tcpSocket.host", is_empty, REMOVAL_ADVICE),
 ];
 
 /// The rules for the security context of the pod and of each container.
 const SECURITY_CONTEXT_RULES: [FieldRule; 13] = [
-    ("privileged", is_false, REMOVE),
+    ("privileged", is_false, REMOVAL_ADVICE),
     ("allowPrivilegeEscalation", is_false, "set it to false"),
     ("runAsUser", |it| it.as_i64().is_some_and(|id| id > 0), "choose a user other than root"),
     ("runAsNonRoot", |it| *it == true, "set it to true"),
-    ("capabilities.add[]", |it| is_one_of(it, &BASELINE_CAPABILITIES), REMOVE),
-    ("procMount", |it| is_one_of(it, &["", "Default"]), REMOVE),
-    ("seccompProfile.type", is_confined_profile, USE_CONFINED_PROFILE),
-    ("appArmorProfile.type", is_confined_profile, USE_CONFINED_PROFILE),
-    ("seLinuxOptions.type", |it| is_one_of(it, &BASELINE_SELINUX_TYPES), REMOVE),
-    ("seLinuxOptions.user", is_empty, REMOVE),
-    ("seLinuxOptions.role", is_empty, REMOVE),
+    ("capabilities.add[]", |it| is_one_of(it, &BASELINE_CAPABILITIES), REMOVAL_ADVICE),
+    ("procMount", |it| is_one_of(it, &["", "Default"]), REMOVAL_ADVICE),
+    ("seccompProfile.type", is_confined_profile, CONFINED_PROFILE_ADVICE),
+    ("appArmorProfile.type", is_confined_profile, CONFINED_PROFILE_ADVICE),
+    ("seLinuxOptions.type", |it| is_one_of(it, &BASELINE_SELINUX_TYPES), REMOVAL_ADVICE),
+    ("seLinuxOptions.user", is_empty, REMOVAL_ADVICE),
+    ("seLinuxOptions.role", is_empty, REMOVAL_ADVICE),
     ("sysctls[].name", |it| is_one_of(it, &BASELINE_SYSCTLS), "remove that sysctl"),
-    ("windowsOptions.hostProcess", is_false, REMOVE),
+    ("windowsOptions.hostProcess", is_false, REMOVAL_ADVICE),
 ];
 
 const BASELINE_CAPABILITIES: [&str; 13] = [
@@ -139,7 +139,7 @@ impl PodTemplate {
         }
         check_volume_types(&self.spec, path, reject);
         if let Some(directive) = find_patch_directive(&self.spec) {
-            reject(path, &format!("has the patch directive {directive}"), REMOVE);
+            reject(path, &format!("has the patch directive {directive}"), REMOVAL_ADVICE);
         }
         for (key, profile) in &self.metadata.annotations {
             let is_confined = ["", "runtime/default", "docker/default"].contains(&profile.as_str())

@@ -177,7 +177,7 @@ impl PodTemplate {
         }
         let etcd = pod.pointer_mut("/containers/0").filter(|it| it["name"] == ETCD_CONTAINER);
         if let Some(Value::Array(variables)) = etcd.and_then(|it| it.get_mut("env")) {
-            override_repeated_variables(variables);
+            deduplicate_env_vars(variables);
         }
     }
 }
@@ -252,7 +252,7 @@ fn merge_etcd_container(etcd: &mut Value, container: &Value) {
 }
 
 /// Removes duplicate environment variables. A later definition replaces the first one in place.
-fn override_repeated_variables(variables: &mut Vec<Value>) {
+fn deduplicate_env_vars(variables: &mut Vec<Value>) {
     let mut positions = BTreeMap::new();
     for variable in std::mem::take(variables) {
         let at = *positions.entry(variable["name"].to_string()).or_insert(variables.len());

@@ -9,7 +9,7 @@ use super::{
 const MAX_OBJECT_NAME_LENGTH: usize = 253;
 
 /// The fields of a PodSpec that name an object, apart from those of its containers.
-const POD_REFERENCES: [&str; 12] = [
+const POD_REFERENCE_FIELDS: [&str; 12] = [
     "serviceAccountName",
     "serviceAccount",
     "runtimeClassName",
@@ -24,7 +24,7 @@ const POD_REFERENCES: [&str; 12] = [
     "volumes[].projected.sources[].secret.name",
 ];
 
-const CONTAINER_REFERENCES: [&str; 4] = [
+const CONTAINER_REFERENCE_FIELDS: [&str; 4] = [
     "env[].valueFrom.configMapKeyRef.name",
     "env[].valueFrom.secretKeyRef.name",
     "envFrom[].configMapRef.name",
@@ -111,11 +111,11 @@ impl PodTemplate {
         let secrets = secrets
             .map(|(at, it)| (format!("{path}.imagePullSecrets[{at}].name"), it.name.as_str()));
         let mut fields = Vec::new();
-        for pattern in POD_REFERENCES {
+        for pattern in POD_REFERENCE_FIELDS {
             fields.extend(select_fields(&self.spec, spec_path, pattern));
         }
         for (path, container) in self.all_containers() {
-            for pattern in CONTAINER_REFERENCES {
+            for pattern in CONTAINER_REFERENCE_FIELDS {
                 fields.extend(select_fields(container, &path, pattern));
             }
         }

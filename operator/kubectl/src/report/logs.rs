@@ -42,7 +42,7 @@ pub(super) async fn collect_logs(
                 let log = fetch_log(&pods, &pod.name_any(), None, false).await;
                 let relevant = log
                     .lines()
-                    .filter(|line| is_log_line_for_report(line, &session.namespace, name));
+                    .filter(|line| is_log_line_relevant_to_cluster(line, &session.namespace, name));
                 let relevant: String = relevant.map(|line| format!("{line}\n")).collect();
                 parts.push((format!("log of the operator, pod {}", pod.name_any()), relevant));
             }
@@ -86,7 +86,7 @@ async fn fetch_log(pods: &Api<Pod>, pod: &str, container: Option<&str>, previous
 }
 
 /// Whether an operator log line (text or JSON) names this cluster or has no `cluster` field at all.
-fn is_log_line_for_report(line: &str, namespace: &str, name: &str) -> bool {
+fn is_log_line_relevant_to_cluster(line: &str, namespace: &str, name: &str) -> bool {
     let has_field = |field: &str, value: &str| {
         line.contains(&format!("{field}=\"{value}\""))
             || line.contains(&format!("\"{field}\":\"{value}\""))
@@ -97,11 +97,11 @@ fn is_log_line_for_report(line: &str, namespace: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::is_log_line_for_report;
+    use super::is_log_line_relevant_to_cluster;
 
     #[test]
     fn lines_about_other_clusters_are_excluded() {
-        let ours = |line| is_log_line_for_report(line, "shop", "demo");
+        let ours = |line| is_log_line_relevant_to_cluster(line, "shop", "demo");
         assert!(ours("INFO leading"));
         assert!(ours("INFO changed the cluster namespace=\"shop\" cluster=\"demo\""));
         assert!(ours(r#"{"level":"INFO","namespace":"shop","cluster":"demo"}"#));

@@ -35,7 +35,7 @@ use health::ArchiverHealth;
 use log_writer::LogWriter;
 
 /// The archiver exits after failing for this long, so that its termination message reports the cause.
-const EXIT_AFTER_FAILING_FOR: Duration = Duration::from_secs(60);
+const PERSISTENT_FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How often an empty log file is uploaded while the cluster is idle, to record that no writes happened.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
@@ -59,7 +59,7 @@ pub(super) async fn run_archiver(
     let recipients = Recipients::parse(&job.recipients)?;
     let folder = job.cluster.store_directory(job.store.prefix());
     let store =
-        open_with_retry_timeout(&job.store, &folder, context, EXIT_AFTER_FAILING_FOR).await?;
+        open_with_retry_timeout(&job.store, &folder, context, PERSISTENT_FAILURE_TIMEOUT).await?;
     let tls = context.tls_client()?;
     let health = ArchiverHealth::new(Duration::from_secs(job.interval));
     if let Some(address) = job.http_address {
@@ -94,7 +94,7 @@ pub(super) async fn run_archiver(
         archiver.flush_pending_writes().await?;
         archiver.record_connection_failure();
         // The linearizable read happens only once per interval.
-        if archiver.confirmed.elapsed() > EXIT_AFTER_FAILING_FOR + Duration::from_secs(job.interval)
+        if archiver.confirmed.elapsed() > PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
         {
             return Err(match archiver.writer {
                 Some(writer) => ArchiverError::Lost { until: writer.stored_until(), why: lost },

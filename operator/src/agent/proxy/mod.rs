@@ -203,7 +203,7 @@ impl StoreConnection {
         Self { stream, is_forwarded: false }
     }
 
-    fn inner_stream_pinned(self: Pin<&mut Self>) -> Pin<&mut MaybeTlsStream> {
+    fn pinned_stream(self: Pin<&mut Self>) -> Pin<&mut MaybeTlsStream> {
         Pin::new(&mut self.get_mut().stream)
     }
 }
@@ -220,7 +220,7 @@ impl Read for StoreConnection {
         context: &mut Context<'_>,
         buffer: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        self.inner_stream_pinned().poll_read(context, buffer)
+        self.pinned_stream().poll_read(context, buffer)
     }
 }
 
@@ -230,15 +230,15 @@ impl Write for StoreConnection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.inner_stream_pinned().poll_write(context, bytes)
+        self.pinned_stream().poll_write(context, bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.inner_stream_pinned().poll_flush(context)
+        self.pinned_stream().poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.inner_stream_pinned().poll_shutdown(context)
+        self.pinned_stream().poll_shutdown(context)
     }
 }
 

@@ -52,7 +52,7 @@ pub(super) fn find_unknown_suite(list: &str) -> Option<&str> {
         .find(|name| !ECDSA_SUITES.contains(name) && !OTHER_KNOWN_SUITES.contains(name))
 }
 
-fn cipher_suites_flag_has_any(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
+fn has_any_cipher_suite(flags: &BTreeMap<String, String>, suites: &[&str]) -> Option<bool> {
     let list = flag_value(flags, "cipher-suites")?;
     Some(comma_separated_items(list).any(|name| suites.contains(&name)))
 }
@@ -63,9 +63,9 @@ impl EtcdClusterSpec {
         let flags = &self.options.flags;
         let peers_use_tls12 =
             self.size > 1 && flag_value(flags, "tls-max-version") == Some("TLS1.2");
-        let why = if !cipher_suites_flag_has_any(flags, &[HTTP2_ECDSA_SUITE, HTTP2_RSA_SUITE])? {
+        let why = if !has_any_cipher_suite(flags, &[HTTP2_ECDSA_SUITE, HTTP2_RSA_SUITE])? {
             "lacks the cipher suite that HTTP/2 requires, so etcd would not start"
-        } else if cipher_suites_flag_has_any(flags, &ECDSA_SUITES)? {
+        } else if has_any_cipher_suite(flags, &ECDSA_SUITES)? {
             return None;
         } else if tls.secret_ref.is_none() {
             "has no suite for the members' ECDSA certificates, so no TLS 1.2 client could connect"
