@@ -92,8 +92,8 @@ struct RunFlags {
     /// Pull policy for the agent image: Always, IfNotPresent or Never. Defaults to Kubernetes' default.
     #[arg(long, env = "AGENT_PULL_POLICY")]
     agent_pull_policy: Option<String>,
-    /// Namespace in which the operator runs. The clusters' NetworkPolicies admit operator pods only from it. Defaults to
-    /// the namespace of the pod's ServiceAccount, otherwise to that of the Lease.
+    /// Namespace in which the operator runs. The clusters' NetworkPolicies admit operator pods only from this
+    /// namespace. Defaults to the namespace of the pod's ServiceAccount, or else of the leader election Lease.
     #[arg(long, env = "POD_NAMESPACE")]
     pod_namespace: Option<String>,
     /// Log output format.
@@ -215,7 +215,7 @@ fn report_agent_exit(code: u8, message: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG).exists()
         && let Err(failure) = std::fs::write(TERMINATION_LOG, message)
     {
-        warn!(%failure, "failed to write the termination message");
+        warn!(error = %failure, "failed to write the termination message");
     }
     println!("{message}");
     ExitCode::from(code)
@@ -318,7 +318,8 @@ async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> 
 async fn infer_kube_config() -> Result<kube::Config, String> {
     kube::Config::infer().await.map_err(|failure| {
         format!(
-            "failed to find a cluster to connect to ({failure}): set KUBECONFIG or run in a pod"
+            "failed to find a Kubernetes cluster to connect to ({failure}): set KUBECONFIG or run \
+             in a pod"
         )
     })
 }

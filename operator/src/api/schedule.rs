@@ -100,7 +100,7 @@ pub(crate) fn describe_cron_error(text: &str) -> String {
             alone[at] = value;
             if alone.join(" ").parse::<Schedule>().is_err() {
                 let step = if value.contains('/') { "; write a step as */N or A-B/N" } else { "" };
-                return format!("correct the {name} field, {value:?} (its range is {range}{step})");
+                return format!("correct the {name} field {value:?} (allowed: {range}{step})");
             }
         }
     }

@@ -62,10 +62,10 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub recovered_at: Option<Time>,
-    /// Value of `recoveries` when the operator last finished retaining the volumes of members dropped by a recovery.
+    /// Number of quorum recoveries for which the operator has finished retaining the dropped members' volumes.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
-    /// Number of times that the user approved a quorum recovery that did not run, because the outage had already ended.
+    /// Number of approved quorum recoveries that did not run, because the outage had already ended.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
     /// True while this cluster's members are part of an etcd cluster that they joined (`spec.bootstrap.join`). Until
@@ -82,7 +82,7 @@ pub struct EtcdClusterStatus {
     /// Last etcd revision that continuous backup has stored. Set only while quorum is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logged_revision: Option<i64>,
-    /// Annotations with which the user can approve what the operator is waiting to do. The recommended one is first.
+    /// Annotations that the user can set to approve a pending action. The recommended annotation is listed first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_approvals: Vec<PendingApproval>,
     /// The last restore, or the one in progress.

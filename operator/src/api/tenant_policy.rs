@@ -50,7 +50,7 @@ impl TenantPolicy {
         }
         let addresses = spec.client_service.as_ref().and_then(|it| it.spec.get("externalIPs"));
         if addresses.and_then(Value::as_array).is_some_and(|it| !it.is_empty()) {
-            let advice = "remove it, and use the Service type LoadBalancer or NodePort";
+            let advice = "remove the field, and use a LoadBalancer or NodePort Service";
             reject("spec.clientService.spec.externalIPs", "is set", advice);
         }
         let issuer = spec.tls.as_ref().and_then(|it| it.issuer_ref.as_ref());
@@ -58,7 +58,7 @@ impl TenantPolicy {
             issuer.filter(|it| !self.is_issuer_allowed(it))
         {
             let advice = format!(
-                "remove it, or ask the operator's administrator to add {kind}/{name} to \
+                "remove the field, or ask the operator's administrator to add {kind}/{name} to \
                  --allowed-issuers"
             );
             reject("spec.tls.issuerRef", &format!("is the {kind} {name}"), &advice);
@@ -126,8 +126,8 @@ impl TenantPolicy {
             let is_default = name.is_empty() || name == "default";
             if !is_default && !self.allowed_service_accounts.iter().any(is_listed) {
                 let advice = format!(
-                    "remove it, or ask the operator's administrator to add {namespace}/{name} to \
-                     --allowed-service-accounts"
+                    "remove the field, or ask the operator's administrator to add \
+                     {namespace}/{name} to --allowed-service-accounts"
                 );
                 reject(&path, &format!("is {name:?}"), &advice);
             }

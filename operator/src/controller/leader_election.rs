@@ -85,7 +85,7 @@ pub struct LeaderElectionConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LeadershipLost {
     /// The Lease could not be renewed in time. `why` is the error of the last attempt.
-    #[error("the lease could not be renewed for {within:?}: {why}")]
+    #[error("the lease could not be renewed within {within:?}: {why}")]
     NotRenewed { within: Duration, why: String },
     #[error("the lease was taken by {by}")]
     Taken { by: String },

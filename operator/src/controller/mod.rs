@@ -228,7 +228,7 @@ async fn run_with_leader_election<F>(
             }
             lost = lease.renew_until_lost(&mut held) => {
                 options.metrics.set_operator_state(OperatorState::Unable(lost.to_string()));
-                warn!(%lost, "lost leadership");
+                warn!(reason = %lost, "lost leadership");
             }
         }
     }

@@ -158,7 +158,7 @@ impl ReconcileRound<'_> {
             && have_members_changed(&self.progress.written, &status)
             && let Err(failed) = self.executor().reconcile_pvc_ownership(live, &status).await
         {
-            debug!(%failed, "failed to annotate a PVC; the next reconcile retries");
+            debug!(error = %failed, "failed to annotate a PVC; the next reconcile retries");
         }
         self.write_status(status).await?;
         Ok(true)
@@ -183,7 +183,7 @@ impl ReconcileRound<'_> {
             match executor.execute_seed_step(step, observed).await {
                 // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
-                    warn!(%failed, "failed to clean up a seed pod (a pod that creates a member's \
+                    warn!(error = %failed, "failed to clean up a seed pod (a pod that creates a member's \
                          first data directory)")
                 }
                 done => done?,
@@ -207,7 +207,7 @@ impl ReconcileRound<'_> {
         }
         if let Some(step) = &plan.restoring {
             if let Err(why) = executor.execute_restore_step(step, observed).await? {
-                debug!(cluster = self.desired.identity.name, ?step, %why, "restore step deferred");
+                debug!(cluster = self.desired.identity.name, ?step, reason = %why, "restore step deferred");
             }
             return Ok(ActionOutcome::Nothing);
         }
@@ -235,7 +235,7 @@ impl ReconcileRound<'_> {
             }
             ActionOutcome::NotNow { action, why } => {
                 metrics.count_error(why.label());
-                debug!(cluster = self.desired.identity.name, %action, %why, "action deferred");
+                debug!(cluster = self.desired.identity.name, %action, reason = %why, "action deferred");
             }
         }
         Ok(outcome)

@@ -91,8 +91,8 @@ impl fmt::Display for ExitCause {
             }
             Self::DiskFull => "its volume is full, its data is there: raise spec.storage.size",
             Self::LeftBehind => {
-                "the cluster already runs a later minor release of etcd: set spec.version to that \
-                 minor release"
+                "the cluster already runs a later minor release of etcd than this member: set \
+                 spec.version to the cluster's minor release"
             }
             Self::Parted => {
                 "its Raft log has diverged from another member's, as happens when a volume is \

@@ -41,7 +41,7 @@ impl Executor<'_> {
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
             Err(failed) if failed.non_transient_error().is_some() => {
-                debug!(%failed, "failed to take the member out of the client Service; continuing anyway");
+                debug!(error = %failed, "failed to take the member out of the client Service; continuing anyway");
                 return Ok(Ok(()));
             }
             Err(failed) => return Err(failed),
@@ -82,7 +82,7 @@ impl Executor<'_> {
         for ordinal in plan.members_to_undrain(self.desired, observed) {
             let Some(pod) = observed.pods.get(&ordinal) else { continue };
             if let Err(failed) = self.set_serving_label(ordinal, pod, true).await {
-                debug!(%failed, "failed to put a member back into the client Service");
+                debug!(error = %failed, "failed to put a member back into the client Service");
             }
         }
     }

@@ -45,15 +45,15 @@ pub enum DeferReason {
     VolumeNotGrown(String),
     /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "no node can mount the volume, but the node or zone that holds it may come back. If the \
-         volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \
-         {pod}` to replace the member"
+        "the operator cannot tell whether the volume is lost, because its node or zone may come \
+         back. If you know that the volume is permanently lost, run `kubectl delete pvc {claim}` \
+         and `kubectl delete pod {pod}`"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.
     #[error(
-        "node {0} is cordoned: the member keeps running there until the node is uncordoned or \
-         drained"
+        "node {0} is cordoned, so a new pod might not be scheduled. The member keeps running until \
+         the node is uncordoned or drained"
     )]
     NodeClosed(String),
     /// The PodDisruptionBudget currently allows no eviction.
@@ -61,7 +61,8 @@ pub enum DeferReason {
     BudgetSpent(String),
     /// The member is leaving the client Service.
     #[error(
-        "waiting for the member to leave the client Service, so that its clients reconnect to other members"
+        "the member must first leave the client Service, so that its clients reconnect to other \
+         members"
     )]
     Draining { retry_in: Duration },
     /// The named object has changed since it was observed.

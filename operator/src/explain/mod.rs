@@ -334,9 +334,9 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
     if !checks.is_empty() {
         notes.push(format!(
-            "the operator takes this step only if these preconditions hold, which this command \
-             does not check: {}",
-            checks.join(", ")
+            "this command does not check the next step's preconditions. Before the operator takes \
+             the step, it confirms that {}",
+            checks.join(", and that ")
         ));
     }
     notes
@@ -360,8 +360,9 @@ fn skipped_check_notes(
         ),
         (
             is_outdated,
-            "this operator release has a new pod template, which it rolls out to a few clusters at \
-             a time. This command cannot tell whether this cluster has to wait for other clusters",
+            "an operator upgrade changed the pod template, so the members need a restart. The \
+             operator restarts only a few clusters at a time, and this command cannot tell whether \
+             this cluster has to wait",
         ),
         (
             lacks_certificates(desired),

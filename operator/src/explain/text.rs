@@ -39,7 +39,7 @@ impl fmt::Display for Explanation {
             None => {}
         }
         if let Some(rule) = self.rule.filter(|_| !self.next.is_empty()) {
-            writeln!(f, "  chosen by the operator's rule: {rule}")?;
+            writeln!(f, "  planner rule that chose this step: {rule}")?;
         }
         for note in &self.notes {
             writeln!(f, "note        {note}")?;

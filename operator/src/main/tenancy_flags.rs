@@ -53,8 +53,8 @@ pub(crate) struct TenancyFlags {
     /// Number of clusters that may restart members at the same time after an operator upgrade. Defaults to 4.
     #[arg(long, env = "ROLLOUT_WIDTH", value_parser = parse_count)]
     rollout_width: Option<usize>,
-    /// After an operator upgrade, stop restarting further clusters once this many have a restarted member that is not
-    /// ready after five minutes. Defaults to 1.
+    /// Number of failed clusters at which the restarts after an operator upgrade stop. A cluster counts as failed if a
+    /// restarted member is not ready within five minutes. Defaults to 1.
     #[arg(long, env = "ROLLOUT_MAX_FAILURES", value_parser = parse_count)]
     rollout_max_failures: Option<usize>,
     /// Number of scheduled backups that may run at the same time. One namespace gets at most a quarter. Defaults to 64.

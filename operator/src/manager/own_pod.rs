@@ -29,13 +29,13 @@ pub async fn fetch_operator_image(kube: &Client, namespace: &str, pod: &str) -> 
         let why = error_chain_to_string(&failure);
         if is_permanent {
             warn!(
-                why,
+                error = why,
                 "failed to determine the operator's own image: set --agent-image to enable backups"
             );
             return None;
         }
         if !has_warned {
-            warn!(why, "failed to determine the operator's own image, retrying");
+            warn!(error = why, "failed to determine the operator's own image, retrying");
         }
         has_warned = true;
         sleep(OWN_POD_LOOKUP_RETRY_DELAY).await;

@@ -98,7 +98,8 @@ impl FleetRollout {
                 warn!(
                     namespace,
                     cluster,
-                    "an operator upgrade restarted a member, and the member has not recovered from its restart"
+                    "a member that was restarted after an operator upgrade has not recovered from \
+                     its restart"
                 );
             }
         }
@@ -108,7 +109,8 @@ impl FleetRollout {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "a cluster that was updated earlier is not healthy yet; see the operator's log for its name"
+            "another cluster was updated earlier and is not healthy yet; see the operator's log \
+             for that cluster's name"
         } else if slots.len() - failures >= self.limits.width {
             "other clusters are being updated first"
         } else {

@@ -235,7 +235,7 @@ const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
     }),
     (
         "cluster_certificates_valid",
-        "1 if members present the desired certificate, 0 if that certificate cannot be used",
+        "1 if the cluster's CertificatesValid condition is True, otherwise 0",
         |it| it.certificates_valid.map(i64::from),
     ),
     (
@@ -290,7 +290,7 @@ impl Collector for ClusterCollector {
         )?;
         family(
             "cluster_waiting",
-            "1 while the operator is waiting on the cluster; the reason label says why",
+            "1 while the operator's next step for the cluster must wait; the reason label says why",
             &samples_if_observed(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()

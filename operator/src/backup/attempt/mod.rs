@@ -93,9 +93,9 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "the data of EtcdCluster {name} was replaced before this backup was taken. If a \
-             restore replaced the data, look for the old data in the EtcdBackup that has the \
-             annotation etcd.etcd.io/before-restore"
+            "the data of EtcdCluster {name} was replaced while this backup was pending, so the \
+             backup can no longer be taken. If a restore replaced the data, look for the old data \
+             in the EtcdBackup that has the annotation etcd.etcd.io/before-restore"
         );
         let status = status.with_wait_reason(BackupWaitReason::NotStarted, why);
         return failed_backup_step(seen, status);

@@ -18,7 +18,8 @@ pub(super) fn select_member_and_store(
     let member = select_snapshot_member(seen.backup, cluster, number).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "no member of {name} is healthy: the backup will start when a member is healthy"
+            "no member of EtcdCluster {name} is healthy: the backup will start when a member is \
+             healthy"
         );
         (BackupWaitReason::NoHealthyMember, why)
     })?;
@@ -36,8 +37,9 @@ fn resolve_cluster_and_store<'a>(
     let cluster = seen.cluster.ok_or_else(missing)?;
     if cluster.spec.encryption_unclear {
         return Err(format!(
-            "EtcdCluster {name} requests encryption, but its spec is invalid: fix the errors that \
-             its Ready condition lists"
+            "the backup waits so that it is not stored unencrypted: EtcdCluster {name} requests \
+             encryption, but has an invalid spec. Fix the errors in the EtcdCluster's Ready \
+             condition"
         ));
     }
     let store = resolve_store(seen.backup, cluster)?;

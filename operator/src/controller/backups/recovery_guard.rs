@@ -35,7 +35,7 @@ pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> Agen
     let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
     if is_pending && cluster.is_some_and(|it| recovery_count(it) > recorded) {
         let message =
-            "the backup pod is outdated, because the cluster went through a quorum recovery while \
+            "the backup pod must be recreated, because a quorum recovery rebuilt the cluster while \
              the pod was pending"
                 .to_owned();
         view.state = AgentState::Failed { message, finished: view.created };

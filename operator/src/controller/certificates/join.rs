@@ -16,8 +16,9 @@ use crate::{
 pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set \
      spec.tls to {}, or to {mode: Preferred} if clients connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members are removed, \
-     because they may not trust the new CAs. Remove them before status.tls.notAfter";
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members are \
+    removed, because they may not trust the new CAs. Remove those members before the certificates \
+    expire (see status.tls.notAfter)";
 
 /// The parts of an EtcdCluster that determine how its join Secret is used.
 #[derive(Clone, Copy, Hash)]
@@ -134,9 +135,9 @@ impl CertificateReconciler<'_> {
         };
         if before.is_none() && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
-                "Secret {} is missing or damaged, and new peer certificates would not work with \
-                 the external members. Restore that Secret, or point spec.bootstrap.join.secretRef \
-                 at a join Secret that includes peer-ca.crt",
+                "Secret {} is missing or damaged. The operator does not recreate it, because new \
+                 peer certificates would not work with the external members. Restore the Secret, \
+                 or point spec.bootstrap.join.secretRef at a Secret that includes peer-ca.crt",
                 self.desired.identity.tls_secret_name()
             )));
         }

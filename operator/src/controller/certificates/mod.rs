@@ -437,8 +437,8 @@ impl CertificateReconciler<'_> {
             let secret = self.desired.identity.ca_secret_name();
             return Some(format!(
                 "many Java clients do not support the key type of the cluster's CA. The CA will be \
-                 replaced on {date}, or immediately if you delete Secret {secret}. After that, \
-                 etcd rejects applications that have not reloaded their client Secret"
+                 replaced on {date}, or immediately if you delete Secret {secret}. Applications \
+                 must then reload their client Secret, or etcd rejects them"
             ));
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
@@ -538,7 +538,7 @@ impl CertificateReconciler<'_> {
         secret: &Secret,
     ) -> Result<ExternalCertificate, String> {
         let own = render::read_external_certificate(secret);
-        let own = own.ok_or_else(|| format!("Secret {name} needs tls.crt and tls.key"))?;
+        let own = own.ok_or_else(|| format!("Secret {name} must contain tls.crt and tls.key"))?;
         let checked = own.validate_for_names(&self.client_facing_dns_names(), self.now());
         checked.map_err(|why| format!("Secret {name}: {}", error_chain_to_string(&why)))?;
         Ok(own)

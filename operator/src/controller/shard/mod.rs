@@ -232,7 +232,8 @@ pub(super) async fn reconcile_ownership(
             namespace,
             cluster = name,
             lease,
-            "not managing the cluster: leaving it to an operator shard whose selector matches it"
+            "this operator does not manage the cluster; make sure that a running operator shard \
+             selects the cluster"
         );
     }
     match ownership {
@@ -278,7 +279,7 @@ async fn write_shard_lease(
     let clusters: Api<EtcdCluster> = Api::namespaced(kube.clone(), &namespace);
     match clusters.patch_status(&name, &PatchParams::apply(SHARD_FIELD_MANAGER), &patch).await {
         Ok(written) if written.shard_lease() == lease => {
-            info!(namespace, cluster = name, lease, "changed the cluster's shard");
+            info!(namespace, cluster = name, lease, "updated status.shardLease");
         }
         Ok(_) => {
             warn!(

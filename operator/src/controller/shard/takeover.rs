@@ -109,7 +109,8 @@ async fn take_over_from(lease: &str, context: &ReconcileContext) {
     let kube = held.leadership_guard().wrap_client(&context.backend.kube);
     tokio::select! {
         biased;
-        lost = elector.renew_until_lost(&mut held) => debug!(lease, %lost, "takeover interrupted"),
+        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "shard takeover \
+            interrupted"),
         () = claim_clusters(shard, lease, &kube) => elector.release(held).await,
     }
 }
@@ -123,9 +124,9 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                 namespace,
                 cluster,
                 lease,
-                "still waiting for the operator shard that holds this Lease to release the \
-                 cluster. Check that the shards' selectors do not overlap, and that this operator \
-                 may update the Lease"
+                "cannot take over the cluster, because another operator shard has not released it. \
+                 Check that the shards' selectors do not overlap, and that this operator has \
+                 permission to update the other shard's Lease"
             );
         }
         sleep(PENDING_CHECK_INTERVAL).await;

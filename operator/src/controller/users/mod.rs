@@ -95,7 +95,7 @@ impl ReconcileRound<'_> {
         let outcome = self.sync_etcd_users(&users, observed, all_require).await?;
         let outcome = outcome.unwrap_or_else(|why| {
             let cluster = &desired.identity.name;
-            debug!(cluster, why, "failed to reconcile users, retrying");
+            debug!(cluster, error = why, "failed to reconcile users, retrying");
             UserSyncOutcome::Unsettled
         });
         // In these clusters the operator never disables auth, so restarts have nothing to wait for.

@@ -28,7 +28,8 @@ use crate::{
 };
 
 const NO_BACKUP_FOR_DRILL_MESSAGE: &str =
-    "this cluster has no completed EtcdBackup for a drill (restore test); create a new backup";
+    "this cluster has no completed EtcdBackup that a drill (restore test) could restore; create a \
+     new backup";
 
 impl Executor<'_> {
     /// Starts a drill (restore test) of `backup`. Returns the status to record, which is `started` on success.

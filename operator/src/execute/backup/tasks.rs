@@ -92,7 +92,7 @@ impl Executor<'_> {
                 Err(error) => {
                     let (cluster, why) =
                         (&self.desired.identity.name, error_chain_to_string(&error));
-                    warn!(cluster, %task, why, "task failed and will be retried");
+                    warn!(cluster, %task, error = why, "task failed and will be retried");
                     let what = match task {
                         Task::BackUp { .. } => "create an EtcdBackup".to_owned(),
                         Task::Follow { pod } => format!("create pod {pod}"),

@@ -27,8 +27,7 @@ enum DrillHashComparison {
 
 const DRILL_PASSED_MESSAGE: &str = "the backup was restored and etcd started on it";
 const HISTORY_COMPACTED_MESSAGE: &str = "the backup was restored and etcd started on it, but the \
-     restored keys could not be compared with the original keys, because etcd's history was \
-     compacted during the backup";
+    restored keys could not be verified, because etcd's history was compacted during the backup";
 
 impl Executor<'_> {
     /// Compares the drill cluster with its backup and returns the drill status. Returns `None` after a transient
@@ -41,13 +40,13 @@ impl Executor<'_> {
         let cluster = &self.desired.identity.name;
         let found = self.compare_with_backup(observed, backup).await;
         let found = found.inspect_err(|why| {
-            debug!(cluster, backup, why, "cannot verify the data of the drill (restore test) yet")
+            debug!(cluster, backup, error = why, "cannot verify the data of the drill (restore test) yet")
         });
         let found = found.ok()?;
         info!(
             cluster,
             backup,
-            ?found,
+            result = ?found,
             "compared the data of the drill (restore test) with the backup"
         );
         let result = match found {
@@ -69,8 +68,8 @@ impl Executor<'_> {
         let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
-                "{DRILL_PASSED_MESSAGE}, but the restored keys could not be compared with the \
-                 original keys, because EtcdBackup {backup} no longer exists"
+                "{DRILL_PASSED_MESSAGE}, but the restored keys could not be verified, because \
+                 EtcdBackup {backup} no longer exists and their expected hash is unknown"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;

@@ -90,8 +90,8 @@ pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<Stri
              set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "clients of etcd's JSON API (such as Patroni and APISIX) now need both a password \
-         and the certificate json.crt from the cluster's client Secret";
+    let json = "with authentication enabled, clients of etcd's JSON API (such as Patroni and \
+        APISIX) need both a password and the certificate json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }
