@@ -284,8 +284,8 @@ async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     fetch_operator_image(kube, &namespace, &name).await
 }
 
-/// Returns the namespace of the operator's pod, which is `mounted`, the content of [`NAMESPACE_FILE`]. If no
-/// ServiceAccount is mounted, `mounted` is empty, and this returns `lease_namespace` as the best guess.
+/// Returns the namespace of the operator's pod. `mounted` is the content of [`NAMESPACE_FILE`], and is empty if no
+/// ServiceAccount is mounted. In that case, returns `lease_namespace` as the best guess.
 fn pod_namespace(mounted: &str, lease_namespace: Option<String>) -> Option<String> {
     Some(mounted.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
 }

@@ -39,8 +39,8 @@ impl FromStr for Schedule {
     }
 }
 
-/// Whether the cron `pattern` ever fires. A year has only 14 possible calendars: leap or common, starting on any
-/// weekday. Across these, every date falls on every weekday, and only February varies in length.
+/// Whether the cron `pattern` ever fires. No search through the years is needed: every date falls on every weekday in
+/// some year, and only February varies in length.
 fn ever_fires(pattern: &CronPattern) -> bool {
     const LEAP_YEAR: i32 = 2024;
     const COMMON_YEAR: i32 = 2025;

@@ -1,7 +1,7 @@
 //! An error in a spec, and what it affects.
 //!
-//! Invariants: a list of errors has a bounded size, however large the spec is. Leaving an error out of the list never
-//! hides what it affects.
+//! Invariants: a list of errors has a bounded size, however large the spec is. Errors beyond the limit are merged into
+//! one entry, which still says whether they affect backups or the pod template.
 
 use std::borrow::Borrow;
 
@@ -32,7 +32,7 @@ impl SpecError {
         }
     }
 
-    /// Returns the error for a spec that was not parsed. It affects backups, as their retention settings are unknown.
+    /// Returns the error for an unparsed spec. The retention settings are then unknown, so the error affects backups.
     pub(super) fn for_unparsed_spec(message: &str) -> Self {
         Self { affects_backups: true, ..Self::new("spec", message) }
     }

@@ -16,8 +16,8 @@ pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
     }
 }
 
-/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`. Paths of other
-/// fields are not built, because that would take quadratic time if a parent key is long.
+/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`. Builds only
+/// that one path, because building every field's path would take quadratic time with long keys.
 fn find_dropped_field(original: &Value, round_tripped: &Value) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,

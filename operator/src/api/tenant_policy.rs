@@ -1,7 +1,7 @@
 //! The limits that the operator's administrator sets for everyone who may create its custom resources.
 //!
-//! Invariants: the policy checks the parsed spec, from which objects are rendered, so no alternative spelling avoids it.
-//! It also checks a spec that is already invalid.
+//! Invariants: the policy checks the parsed spec, from which objects are rendered, so spelling a field differently
+//! cannot bypass the policy. A spec that has other errors is checked too.
 
 use std::net::IpAddr;
 
@@ -98,7 +98,7 @@ impl TenantPolicy {
         if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
     }
 
-    /// Whether a cluster may join only hosts in its own namespace and those that [`Self::lists_join_target`] accepts.
+    /// Whether `spec.bootstrap.join` is limited to hosts in the cluster's own namespace or in `allowed_join_targets`.
     pub(crate) fn limits_join_targets(&self) -> bool {
         self.restricted || !self.allowed_join_targets.is_empty()
     }

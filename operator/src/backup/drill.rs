@@ -12,7 +12,7 @@ use crate::{
     observe::{BackupsView, DrillCluster},
 };
 
-/// How long after its start a restore test (drill) tolerates errors, in case the backup store is only briefly down.
+/// Errors do not fail a restore test (drill) until it has run this long, because the backup store may be briefly down.
 const DRILL_ERROR_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(15);
 /// The time limit for a whole restore test (drill). Chosen so that the pod that downloads the backup times out first.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);

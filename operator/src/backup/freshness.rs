@@ -11,7 +11,7 @@ use crate::{
     observe::BackupsView,
 };
 
-/// Without `maxAge`, `BackedUp` becomes false this long after two scheduled backups in a row were missed.
+/// Delay between the second missed backup in a row and `BackedUp` turning false. Applies only if `maxAge` is unset.
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The status, reason and message of the `BackedUp` condition.

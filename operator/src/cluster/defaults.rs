@@ -46,7 +46,7 @@ impl EtcdOptionDefaults {
         }
     }
 
-    /// Parses a name from [`Self::recorded_name`]. A later release's unknown name maps to the newest defaults.
+    /// Parses a name from [`Self::recorded_name`]. An unknown name, as from a later release, means the newest defaults.
     #[must_use]
     pub fn from_recorded_name(name: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];

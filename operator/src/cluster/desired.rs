@@ -129,7 +129,7 @@ pub struct RestoreSource {
     /// If false, the cluster jumps to a higher revision, so that clients that have seen revisions newer than the backup
     /// notice the restore.
     pub exact: bool,
-    /// Whether to test continuous backup: restores the backup before `backup`, then replays the archived writes.
+    /// If true, restores the backup that precedes `backup` and replays the archived writes, to test continuous backup.
     pub through_log: bool,
     /// Whether the backup, or another file needed to reach the recovery target `to`, may be encrypted.
     pub is_encrypted: bool,
@@ -149,7 +149,7 @@ pub struct DesiredTls {
     pub secret: Option<String>,
     /// The cert-manager issuer that signs the server certificate.
     pub issuer: Option<IssuerReference>,
-    /// Set if the operator keeps requiring client certificates against the spec, to protect EtcdUsers. Explains why.
+    /// Why client certificates are still required (to protect EtcdUsers) even though the spec no longer requires them.
     pub kept: Option<String>,
 }
 

@@ -39,8 +39,8 @@ impl BackupSlots {
         Self { limit, state: Arc::default() }
     }
 
-    /// Returns whether the cluster has a slot for its scheduled backup. If not, `queue` reconciles the cluster once it
-    /// has one. A cluster needs only one slot, because its backups run one at a time.
+    /// Requests a slot for the cluster's scheduled backup, and returns whether the cluster holds one. If not, the
+    /// cluster is added to `queue` once it gets a slot. One slot is enough, as a cluster's backups run one at a time.
     pub(super) fn request(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
         let mut state = self.lock();
         state.taken.retain(|_, since| since.elapsed() < SLOT_TIMEOUT);
@@ -64,7 +64,7 @@ impl BackupSlots {
 }
 
 impl SlotsState {
-    /// Gives free slots to the longest-waiting clusters. Queues a reconcile for each, except for the caller, `asking`.
+    /// Gives free slots to the longest-waiting clusters, and queues a reconcile for each of them except `asking`.
     fn grant_free_slots(&mut self, limit: usize, asking: Option<&ClusterKey>) {
         let Self { taken, line, in_line } = self;
         if taken.len() >= limit {

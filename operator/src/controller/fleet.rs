@@ -1,5 +1,5 @@
-//! Applies the limits that all clusters share to one cluster's reconcile: slots for the restarts after an operator
-//! upgrade, and the spreading of scheduled backups.
+//! Applies two operator-wide limits to one cluster's reconcile. Only a few clusters at a time (those that hold a
+//! rollout slot) restart members after an operator upgrade, and scheduled backups start at staggered times.
 
 use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
@@ -20,11 +20,11 @@ use crate::{
     resources::stateful_set::RENDERING_VERSION,
 };
 
-/// Each cluster adds this much to the window over which scheduled backups start, up to `MAX_BACKUP_SPREAD`.
+/// Scheduled backups start at staggered times in a window of this length per cluster, up to `MAX_BACKUP_SPREAD`.
 const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
 
-/// A member that last responded within this time of its new pod's creation counts as healthy until that restart.
+/// A member's outage is blamed on a restart if the member last responded within this time of its new pod's creation.
 const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
@@ -95,7 +95,7 @@ impl ReconcileRound<'_> {
         Some((RestartedMember { ordinal: *ordinal, old_pod_uid: String::new() }, pod.created?))
     }
 
-    /// Takes a rollout slot if `plan` restarts a healthy member. Call it right after checking that a slot is free.
+    /// Takes a rollout slot if `plan` restarts a healthy member. The caller must have just checked that a slot is free.
     pub(super) fn reserve_rollout_slot(&self, plan: &Plan) -> Option<PlannedRestart> {
         let action = plan.action.as_ref().filter(|_| is_rolling_restart(plan))?;
         let Action::RestartPod { ordinal, uid, why: RestartReason::Outdated } = action else {
@@ -106,7 +106,7 @@ impl ReconcileRound<'_> {
         Some(PlannedRestart { member, is_slot_new })
     }
 
-    /// Keeps the rollout slot if the member was restarted or is draining. A PDB or a webhook may block a restart.
+    /// Records the restarted member. If the restart was blocked, as by a PDB or a webhook, frees the slot just taken.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
         let is_draining =
@@ -140,8 +140,8 @@ impl ReconcileRound<'_> {
         self.backup_start_time(time).duration_since(now).try_into().ok()
     }
 
-    /// Returns when the backup for the scheduled `time` starts. Each cluster has its own delay, which grows with the
-    /// number of clusters and ends well before the next scheduled time.
+    /// Returns when the backup for the scheduled `time` starts. To spread the load, each cluster starts after its own
+    /// delay. The delays grow with the number of clusters, but end well before the next scheduled time.
     fn backup_start_time(&self, time: Timestamp) -> Timestamp {
         let others = self.context.queue.cluster_count().saturating_sub(1);
         let spread = BACKUP_SPREAD_PER_CLUSTER.mul_f64(others as f64).min(MAX_BACKUP_SPREAD);

@@ -65,7 +65,7 @@ const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     request: Duration::from_secs(5),
 };
 
-/// A Lease request this slow switches to [`SLOW_API_TIMINGS`]. One that takes under a quarter of it switches back.
+/// Lease request latency above which [`SLOW_API_TIMINGS`] apply. The defaults return below a quarter of this latency.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -241,9 +241,9 @@ impl LeaderElector {
         conflict_to_none(self.replace_lease(&object, timings.request).await)
     }
 
-    /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, the
-    /// deadline is shortened before the request is sent. Waiting for the response would be unsafe, because the API
-    /// server may apply the request even if the response is lost.
+    /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, this
+    /// operator moves its deadline earlier before it sends the request. It cannot wait for the response, because the
+    /// API server may apply the shorter duration even if the response is lost.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the operator process was suspended".to_owned();
         let within = held.timings.renew_within;

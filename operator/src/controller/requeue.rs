@@ -25,13 +25,13 @@ const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
-/// The shortest wait for a scheduled backup, in case the wall clock is slightly behind the timer.
+/// Minimum requeue delay before a scheduled backup. Avoids a busy loop if the timer fires just before the start time.
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
 /// The maximum requeue delay while no member responds. Each attempt occupies a reconcile slot for seconds.
 const MAX_UNREACHABLE_DELAY: Duration = Duration::from_secs(60);
 
-/// Whether the operator tried to reach members, or a cluster to be joined, and failed.
+/// Whether the operator queried at least one member or cluster to be joined, and every query failed.
 fn is_unreachable(observed: &Observed) -> bool {
     let join = observed.others.host.iter().map(|it| it.found.is_ok());
     let members = observed.reports.values().chain(observed.others.answers.values());
@@ -129,8 +129,8 @@ impl ReconcileRound<'_> {
     }
 
     /// Whether to delay reporting a quorum loss because a leader election may be in progress. The delay lasts at least
-    /// [`ELECTION_GRACE_PERIOD`]. It always covers the first observation without quorum, however long that took,
-    /// because the operator itself may have been suspended during the observation.
+    /// [`ELECTION_GRACE_PERIOD`]. The first observation without quorum is never reported, however long it took, because
+    /// the operator itself may have been suspended during that observation.
     pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;

@@ -27,7 +27,7 @@ use crate::{
 /// certificates.
 const AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. PVC annotations record these.
+/// Whether the PVC annotations need an update, because `after` has a new cluster ID, member, PVC or etcd version.
 fn have_members_changed(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> bool {
     let is_known = |new: &MemberStatus| {
         let mut old = before.members.iter();
@@ -79,7 +79,7 @@ impl ReconcileRound<'_> {
         Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
 
-    /// Plans the round. Nothing is awaited between checking for a free rollout slot and taking it.
+    /// Plans the round, and takes a rollout slot if needed. Not async, so no other cluster can take the slot meanwhile.
     fn plan_within_fleet_limits(&self, observed: &mut Observed) -> (Plan, Option<PlannedRestart>) {
         let (context, desired) = (self.context, self.desired);
         let needs_slot = self.needs_rollout_slot(observed);

@@ -51,10 +51,10 @@ const RECONCILE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The target rate of periodic checks across all idle clusters. It is limited because each opens TLS connections. A
+/// The target rate of periodic checks across all idle clusters. Limited because each check opens TLS connections. A
 /// failed member is still noticed at once, because the kubelet's probes change its pod's status.
 const IDLE_CHECKS_PER_SECOND: f64 = 50.0;
-/// The longest interval between idle reconciles. Even with jitter, it is below the 5 minutes at which an alert fires.
+/// The longest interval between idle reconciles. An alert fires after 5 minutes, so this leaves room for jitter.
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(200);
 
 /// The state that the controllers of all watched namespaces share while this operator is the leader.

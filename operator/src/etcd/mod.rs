@@ -389,8 +389,8 @@ async fn call_with_timeout<T>(
     }
 }
 
-/// Limits on what a member reports. A tenant can point `spec.bootstrap.join` at any server. The operator dials the URLs in
-/// its member list, and copies its answers into the status.
+/// This and the following constants limit the size of a member's responses, which the operator copies into the status
+/// and takes URLs from. Responses are untrusted, because a tenant can point `spec.bootstrap.join` at any server.
 const MAX_VERSION_CHARS: usize = 64;
 const MAX_STATUS_ERRORS: usize = 32;
 const MAX_ERROR_CHARS: usize = 512;

@@ -20,13 +20,13 @@ use crate::{
 /// The time for kube-proxy to apply a changed EndpointSlice, which no API reports. By default, kube-proxy syncs its
 /// rules at most once a second (`minSyncPeriod`).
 const PROXY_SYNC_DELAY: Duration = Duration::from_millis(1500);
-/// How long the pod may stay listed before the action goes ahead anyway. The EndpointSlice controller may be down, or
-/// another controller may keep resetting the label.
+/// How long to wait for a pod to leave the EndpointSlices before its member is stopped anyway. The EndpointSlice
+/// controller may be down, or another controller may keep resetting the pod's serving label.
 const ENDPOINT_UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
 const ENDPOINT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Executor<'_> {
-    /// Advances the drain that `action` needs. Defers the action until new connections no longer reach the member.
+    /// Takes the member that `action` stops out of the client Service. Defers `action` until that has taken effect.
     pub(super) async fn drain_member(&self, action: &Action, observed: &Observed) -> StepResult {
         let Some(target) = action.member_to_drain(observed) else { return Ok(Ok(())) };
         let Some(pod) = observed.pods.get(&target) else { return Ok(Ok(())) };
@@ -59,8 +59,9 @@ impl Executor<'_> {
         }
     }
 
-    /// Sets the serving label on one pod per call: first `true` on other pods that lack it (from an earlier release),
-    /// then `false` on member `target`. Defers the action until the cache shows all of these labels.
+    /// Labels member `target` as not serving, so that the client Service drops it. First labels unlabelled pods (from
+    /// an earlier release) as serving. Patches one pod per call, and defers the action until the cache shows all
+    /// labels.
     async fn update_serving_labels(&self, target: u32, observed: &Observed) -> StepResult {
         let mut others =
             observed.pods.iter().filter(|(it, pod)| **it != target && !pod.terminating);
@@ -93,8 +94,8 @@ impl Executor<'_> {
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
-    /// Whether the client Service may still list `pod` as a ready endpoint. The role of an earlier release may not list
-    /// EndpointSlices; the operator then relies on [`PROXY_SYNC_DELAY`] alone.
+    /// Whether the client Service may still list `pod` as a ready endpoint. If an earlier release's RBAC role forbids
+    /// listing EndpointSlices, the operator relies on [`PROXY_SYNC_DELAY`] alone.
     async fn is_listed_as_ready(&self, pod: &PodView) -> bool {
         let service = self.desired.identity.client_service_name();
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));

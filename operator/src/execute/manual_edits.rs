@@ -107,8 +107,8 @@ impl Executor<'_> {
         self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
-    /// Records the manually added `nodeSelector` keys that applying `desired` will remove, as it replaces the whole
-    /// map. Records nothing if the template hash differs too: the extra keys may then come from an earlier spec.
+    /// Records, for a warning event, the manually added `nodeSelector` keys that applying `desired` will remove (the
+    /// map is replaced whole). Skipped if the template hash has changed, as the keys may then be from an earlier spec.
     pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
@@ -131,7 +131,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns the object as the API server would create it under another name, using a dry run.
+    /// Returns `desired` as the API server and its webhooks would store it. Uses a dry run with a generated name.
     pub(super) async fn dry_run_create<K: NamespacedResource>(
         &self,
         desired: &Value,

@@ -153,8 +153,8 @@ impl Executor<'_> {
         })
     }
 
-    /// Checks the action's preconditions, and drains the member that it stops. A finished drain makes no request, so the
-    /// preconditions are still the last thing that the operator reads before it acts.
+    /// Checks the action's preconditions, then takes the member to be stopped out of the client Service. Once the
+    /// member is out, the second step sends no request, so the preconditions are the last read before the action.
     async fn prepare_action(
         &self,
         action: &Action,

@@ -127,7 +127,7 @@ impl Executor<'_> {
         Ok(self.patch_if_unchanged::<K>(name, Patch::Strategic, change, what).await?.map(drop))
     }
 
-    /// Sends `change`, which must include the observed `resourceVersion`, as a `how` patch. Returns the new object.
+    /// Patches an object and returns the result. `change` must contain the observed `resourceVersion`.
     pub(super) async fn patch_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,

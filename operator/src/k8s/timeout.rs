@@ -93,7 +93,7 @@ struct BodyWithDeadline<B> {
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-/// Wraps `client` so that each response body must end within [`REQUEST_TIMEOUT`]. kube's watcher limits watches itself.
+/// Wraps `client` so that response bodies must end within [`REQUEST_TIMEOUT`], except watches, which kube times out.
 pub(crate) fn with_body_timeouts(client: &Client) -> Client {
     let inner = client.clone();
     let limited = move |request: Request<kube::client::Body>| {

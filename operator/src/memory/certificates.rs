@@ -52,7 +52,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Keeps the certificates that were just cached for `time`, unless their fingerprint changes.
+    /// Makes the cached certificates expire `time` from now. A change of their inputs still invalidates them earlier.
     pub(crate) fn extend_certificate_cache(&self, cluster: &EtcdCluster, time: Duration) {
         self.with_cluster_memory(cluster, |state| {
             state.certificates.iter_mut().for_each(|it| it.until = Instant::now() + time);

@@ -22,7 +22,7 @@ use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// A restarted member that is not healthy after this long has failed. A member normally restarts within seconds.
 const FAILED_RESTART_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a cluster keeps its slot between two restarts, for example while a member catches up.
+/// How long a cluster keeps its turn in the rollout between two member restarts, for example while a member catches up.
 const IDLE_SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limits on the restarts that follow an upgrade of the operator.
@@ -146,7 +146,7 @@ impl FleetRollout {
         self.lock().insert(cluster.clone(), slot);
     }
 
-    /// Records that the cluster's restarted member is healthy. The cluster keeps its slot if it `has_more` to restart.
+    /// Records that the cluster's restarted member is healthy. Frees the rollout slot unless `has_more` is true.
     pub(crate) fn record_recovery(&self, cluster: &ClusterKey, has_more: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
         if has_more { self.set_restarted_member(cluster, None) } else { self.release(cluster) }
@@ -166,8 +166,8 @@ impl FleetRollout {
 }
 
 impl ReconcileMemory {
-    /// Whether the user has edited the cluster since its pods became outdated. Its restarts then need no slot.
-    /// `is_edited` says whether the current reconcile sees an edit.
+    /// Remembers and returns whether the user has edited the cluster since its pods became outdated. Restarts after an
+    /// edit are exempt from the fleet-wide limit. `is_edited` says whether the current reconcile sees an edit.
     pub(crate) fn track_rollout_edit(
         &self,
         cluster: &EtcdCluster,

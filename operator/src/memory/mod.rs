@@ -50,7 +50,7 @@ pub struct ReconcileMemory {
     /// The state of each cluster, boxed to save memory, because about half of a `BTreeMap`'s slots are empty.
     clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
     pub(crate) rollout: FleetRollout,
-    /// Whether the API server accepts the `sleep` action in a `preStop` hook, once the operator has asked.
+    /// Whether the API server accepts the `sleep` action in a `preStop` hook. Empty until the first check.
     pub(crate) has_sleep_hooks: OnceCell<bool>,
 }
 
@@ -69,7 +69,7 @@ struct ClusterMemory {
 }
 
 impl ReconcileMemory {
-    /// Creates an empty memory. A cluster's state is kept for as long as the cluster is in the `alive` cache.
+    /// Starts with no state. A cluster's state is dropped once the cluster leaves the cache `alive`.
     #[must_use]
     pub fn new(alive: Store<EtcdCluster>) -> Self {
         Self::with_rollout(alive, FleetRollout::default())

@@ -201,7 +201,7 @@ impl Metrics {
         self.0.controllers.add_queue()
     }
 
-    /// Adds a cache of `resource`, which makes the operator unready until it has synced.
+    /// Registers the watch cache for `resource`. The operator is not ready until that cache has synced.
     pub(crate) fn add_cache(&self, resource: String) -> Arc<CacheSyncState> {
         self.0.controllers.add_cache(resource)
     }

@@ -144,7 +144,7 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
     }
 }
 
-/// Removes a reason and message saying that the backup could not start. Keeps those that describe a failed attempt.
+/// Clears the status's reason and message if they say that the backup could not start, but not if an attempt failed.
 fn clear_not_started_reason(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -161,8 +161,8 @@ fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// Returns the next step for a backup whose pod cannot be created yet. Normally the backup keeps waiting. It fails once
-/// `BACKUP_RETRY_TIMEOUT` has passed, but only if it is scheduled or the API server `refused` the pod.
+/// Returns the next step for a backup whose pod cannot be created yet. The backup keeps waiting, except that it fails
+/// after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup or `refused` is true.
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,

@@ -49,7 +49,7 @@ fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
     args.unwrap_or_default()
 }
 
-/// Returns `--only-found` for an EtcdBackup older than its cluster: its pod only looks for the stored backup.
+/// Returns `--only-found` if the pod should only look for an earlier cluster's stored backup, and not take a snapshot.
 fn only_found_flag_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()

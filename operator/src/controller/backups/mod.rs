@@ -220,9 +220,9 @@ impl BackupContext {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Whether `seen` is a failed pre-upgrade backup that is obsolete because the cluster has since been restored.
-    /// Detects the restore by the backup's cluster ID, which is read from the API server: the cache omits it for
-    /// finished backups.
+    /// Whether `seen` is a failed pre-upgrade backup that is obsolete because the cluster has since been restored. A
+    /// restore changes the etcd cluster ID, so this compares the backup's ID with the current one. The backup is read
+    /// from the API server, because the cache omits the ID of finished backups.
     async fn is_obsolete_after_restore(
         &self,
         seen: &ObservedBackup<'_>,

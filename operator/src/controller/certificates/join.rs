@@ -58,8 +58,8 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
-    /// Whether the next rotation steps would switch the peer certificates to a new CA of this cluster while external
-    /// members exist. The operator cannot make them trust that CA, so the cluster could lose quorum.
+    /// Whether the peer CA's rotation must wait until the external members are removed. The operator cannot make
+    /// external members trust a new CA, so switching the peer certificates to that CA could cost the cluster quorum.
     pub(super) fn must_postpone_ca_rotation(
         &self,
         active: &ActiveCertificates,
@@ -81,7 +81,7 @@ impl<'a> JoinSettings<'a> {
         cas
     }
 
-    /// Returns what the user should know about certificates that depend on external members or on a joined cluster.
+    /// Returns a warning about a postponed CA rotation, or about trusting the joined cluster's client CA.
     pub(super) fn advice(
         &self,
         credentials: &JoinCredentials,
@@ -109,7 +109,7 @@ impl<'a> JoinSettings<'a> {
 }
 
 impl CertificateReconciler<'_> {
-    /// Returns the join credentials to store in place of `copy`, and any problem that keeps the join from starting.
+    /// Returns the updated copy of the join Secret's credentials, and any problem that keeps the join from starting.
     pub(super) async fn next_join_credentials(
         &self,
         copy: &JoinCredentials,

@@ -39,12 +39,12 @@ use crate::{
 use cert_manager::IssuanceResult;
 use join::JoinSettings;
 
-/// Interval between reconciles of certificates whose Secrets are all watched, and that need no renewal in that time.
+/// Interval between certificate reconciles when no polling is needed: all Secrets are watched, and no renewal is due.
 const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// The number of TLS Secrets, not counting EtcdUsers: the CAs, the members' certificates and the client certificate.
+/// TLS Secrets per cluster, excluding those of EtcdUsers: one each for the CAs, the members and the clients.
 const SECRETS_PER_CLUSTER: usize = 3;
 
-/// Above this many Secrets, the retry delay is one second per Secret, because each retry reads all of them.
+/// If a cluster has more TLS Secrets than this, retries wait one second per Secret, because each retry reads them all.
 const MANY_SECRETS_THRESHOLD: usize = 10;
 
 /// How soon the certificates need another reconcile.
@@ -382,8 +382,8 @@ impl CertificateReconciler<'_> {
         Ok(next)
     }
 
-    /// Keeps using the certificates `in_use` while TLS is being disabled. They are settled once all running members
-    /// trust them. If the Secret was recreated, members that started earlier do not trust them until they restart.
+    /// Keeps using the certificates `in_use` while TLS is being disabled. Returns `Unsettled` while a running member
+    /// does not trust these certificates, as happens if their Secret was recreated after the member started.
     async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
@@ -545,7 +545,7 @@ impl CertificateReconciler<'_> {
     }
 }
 
-/// Whether the operator issues all of `active` itself, and no rotation step is due before the next hourly reconcile.
+/// Whether hourly reconciles are enough: the operator issues every certificate itself, and no rotation is due sooner.
 fn is_stable_without_polling(
     active: &ActiveCertificates,
     target: &DesiredCertificates<'_>,

@@ -104,7 +104,7 @@ pub(super) struct FairQueue {
     counts: BTreeMap<String, usize>,
     timers: BTreeSet<(Instant, ClusterKey)>,
     namespaces: BTreeMap<String, NamespaceQueue>,
-    /// For each priority, the namespaces that may start a reconcile, by rank.
+    /// For each priority, the namespaces that may start a reconcile, in the order in which they will be served.
     startable: [BTreeMap<(usize, Ticket), String>; PRIORITIES.len()],
     waiting_since: BTreeMap<Ticket, Instant>,
     running: RunningCount,
@@ -137,8 +137,8 @@ impl FairQueue {
 
     /// Returns the next cluster to reconcile, and counts it as running until [`Self::finish`].
     ///
-    /// An urgent request for a cluster that `is_down` becomes background work. An outage changes the pods of many
-    /// clusters at once, and each of their reconciles waits seconds for members that do not answer.
+    /// If `is_down` returns true for a cluster, its urgent request is demoted to background priority. Otherwise a large
+    /// outage would fill the slots with reconciles that each wait seconds for members that do not answer.
     pub(super) fn start_next(
         &mut self,
         now: Instant,
@@ -212,8 +212,8 @@ impl FairQueue {
         self.clusters.len()
     }
 
-    /// Returns the cluster count of `namespace` times the number of namespaces, capped at the total cluster count. Idle
-    /// intervals are based on this value, so that a large namespace does not slow the checks of a small one.
+    /// Returns the fleet size that sets how often idle clusters in `namespace` are checked: the total if all namespaces
+    /// were this size, capped at the real total. Large namespaces thus do not slow the checks of a small one.
     pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())
@@ -230,7 +230,7 @@ impl FairQueue {
         self.next_ticket
     }
 
-    /// Changes a namespace's queue, and moves the namespace to its new rank.
+    /// Applies `change` to a namespace's queue, and updates the namespace's place in the serving order.
     fn update_namespace<T>(
         &mut self,
         name: &str,

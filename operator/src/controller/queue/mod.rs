@@ -28,8 +28,8 @@ pub(super) enum Requeue {
     OnChange,
 }
 
-/// A follow-up reconcile is urgent if both its delay and the previous reconcile were shorter than this. Clusters that
-/// hang or have been waiting for a while thus move to the background.
+/// A requeued cluster gets urgent priority if its last reconcile and its requeue delay were both shorter than this.
+/// Clusters that hang, or have been waiting for a while, get background priority.
 const WORK_IN_PROGRESS_THRESHOLD: Duration = Duration::from_secs(1);
 
 impl Requeue {

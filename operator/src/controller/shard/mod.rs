@@ -38,8 +38,8 @@ pub(super) use takeover::take_over_clusters;
 
 /// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
 const NO_SHARD_LEASE: &str = "none";
-/// The field manager of `status.shardLease`. It differs from that of the other status fields, whose server-side apply
-/// therefore neither sets nor removes this field.
+/// The field manager of `status.shardLease`. The other status fields use another manager, so that applying them neither
+/// sets nor removes `shardLease`.
 const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";
 const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
 const OUTDATED_CRD_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -68,7 +68,7 @@ pub(super) enum Ownership {
 }
 
 pub(super) struct Shard {
-    /// This operator's Lease, and the Lease of an operator without shards. `None` without leader election.
+    /// This operator's Lease, and the Lease that owns clusters with no `shardLease`. `None` without leader election.
     leases: Option<(String, String)>,
     selectors: Option<ShardSelectors>,
     clusters: Store<EtcdCluster>,
@@ -80,14 +80,14 @@ pub(super) struct Shard {
 
 #[derive(Default)]
 struct ShardState {
-    /// For each cluster with work in progress outside its reconcile, a counter of the [`WorkPermit`]s.
+    /// The number of [`WorkPermit`]s that are currently held for each cluster.
     permits: BTreeMap<ClusterKey, usize>,
     /// The clusters that this shard is releasing, each with its cached `resourceVersion` from before the release.
     releasing: BTreeMap<ClusterKey, Option<String>>,
     pruned_at: Option<Instant>,
 }
 
-/// Keeps a cluster from being released to another shard.
+/// A guard that keeps this shard from handing a cluster to another shard while work on the cluster is in progress.
 pub(super) struct WorkPermit<'a> {
     shard: &'a Shard,
     cluster: ClusterKey,
@@ -150,8 +150,8 @@ impl Shard {
         }
     }
 
-    /// Returns a permit to work on the cluster outside its reconcile, or `None` if this operator does not manage it.
-    /// Work for a cluster that does not exist is permitted: it only reports that fact, in the same way in every shard.
+    /// Returns a guard that keeps the cluster in this shard, or `None` if this operator does not manage the cluster. A
+    /// missing cluster always gets a guard: the only work is to report it as missing, which any shard can safely do.
     pub(super) fn work_permit(&self, key: ClusterKey) -> Option<WorkPermit<'_>> {
         if self.cached_cluster(&key).is_some_and(|it| self.ownership(&it) != Ownership::Manage) {
             return None;
@@ -265,7 +265,7 @@ enum ShardWriteOutcome {
     Pruned,
 }
 
-/// Sets `status.shardLease`, unless the cluster has changed. The caller retries with the cache's next version.
+/// Sets `status.shardLease`. Does nothing if `cluster` is outdated; the caller retries after a cache update.
 async fn write_shard_lease(
     kube: &Client,
     cluster: &EtcdCluster,

@@ -53,7 +53,7 @@ impl PendingTakeovers {
 }
 
 impl Shard {
-    /// Returns the pending clusters that still belong to `lease`, and forgets the others.
+    /// Returns the clusters still to be taken over from the shard with `lease`, and forgets those that have moved.
     fn clusters_held_by(&self, lease: &str) -> Vec<Arc<EtcdCluster>> {
         let (mut pending, mut held) = (self.takeovers.lock(), Vec::new());
         let awaited = Ownership::AwaitRelease(lease.to_owned());
@@ -69,7 +69,7 @@ impl Shard {
     }
 }
 
-/// Competes for the Lease of each shard that holds a cluster which this operator selects. Never returns.
+/// Takes over this shard's clusters from shards that are not running, by acquiring their Leases. Never returns.
 pub(in crate::controller) async fn take_over_clusters(context: &ReconcileContext) {
     let (pending, mut attempts) = (&context.shard.takeovers, FuturesUnordered::new());
     let mut contested = BTreeSet::new();
@@ -133,7 +133,7 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
     }
 }
 
-/// Claims each pending cluster once. If that fails, the cluster's next reconcile makes it pending again.
+/// Tries once to take over each awaited cluster from `lease`. After a failure, the cluster's next reconcile asks again.
 async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
     let clusters = shard.clusters_held_by(lease);
     shard.takeovers.lock().remove(lease);

@@ -107,7 +107,7 @@ impl ReconcileRound<'_> {
         Ok(may_act)
     }
 
-    /// Returns the EtcdUsers within the limit, and reports `TooManyUsers` on the others. `None` until the cache has synced.
+    /// Returns the EtcdUsers within the per-cluster limit, and marks the rest `TooManyUsers`. `None` before cache sync.
     async fn accepted_users(&self) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
         let identity = &self.desired.identity;
         let Some(users) = self.context.indexes.cluster_users(&identity.namespace, &identity.name)
@@ -285,8 +285,8 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
         && pods.all(|pod| requires_certs(pod.tls, pod.template.as_ref()))
 }
 
-/// Reads etcd's users and roles. Covers only the users in `target`, `root`, `client` and operator-created users.
-/// Omits the `inherited` users of a joined cluster unless they are in `target`, so that they are never deleted.
+/// Reads etcd's users and roles. Covers `root`, `client`, the users in `target`, and users that the operator created.
+/// Users from a joined cluster (`inherited`) are left out unless in `target`, which protects them from deletion.
 async fn read_auth_state(
     member: &MemberClient,
     target: &BTreeMap<String, Permissions>,

@@ -37,8 +37,8 @@ struct SecretVersionsState {
 }
 
 impl SecretVersions {
-    /// Returns a value that changes whenever one of the cluster's Secrets does. Its count is 0 until the watch has
-    /// synced, and while the operator's role lacks the permission.
+    /// Returns a digest that changes whenever one of the cluster's Secrets does. The digest counts no Secrets until the
+    /// watch has synced, or while the operator lacks permission to watch Secrets.
     pub(in crate::controller) fn digest(&self, cluster: &ClusterKey) -> SecretsDigest {
         let state = self.lock();
         let versions = state.current.get(cluster).filter(|_| !state.is_outdated);

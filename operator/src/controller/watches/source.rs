@@ -35,7 +35,7 @@ pub(super) enum CacheNeed {
     Required,
     /// The operator stays ready if the watch is unavailable, as with the RBAC role or CRDs of an earlier release.
     Optional,
-    /// The cache only saves requests, and never affects readiness.
+    /// The cache only reduces the number of API requests, so it never affects the operator's readiness.
     Shortcut,
 }
 

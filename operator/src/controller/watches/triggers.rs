@@ -1,7 +1,7 @@
 //! Turns watch events into reconcile requests.
 //!
-//! Invariants: a cluster is requested only after the cache shows the change. A cache takes over a list only when the list
-//! is complete, so the clusters in a list are requested at its end.
+//! Invariants: a reconcile is requested only after the cache shows the change. During a relist, the cache is updated
+//! only when the list is complete, so those reconciles are requested at the end of the relist.
 
 use std::collections::BTreeSet;
 
@@ -34,8 +34,8 @@ impl ReconcileTriggers {
         Self { priority: Priority::Edit, ..Self::new(queue) }
     }
 
-    /// Requests reconciles of the clusters that `affected` returns for the event's object. Call it after the cache has
-    /// applied `event`. Returns the clusters that were requested.
+    /// Requests a reconcile of each cluster that `event` affects, and returns these clusters. `affected` maps an object
+    /// to its clusters. The cache must already have applied `event`.
     pub(super) fn on_event<K, I: IntoIterator<Item = ClusterKey>>(
         &mut self,
         event: &Event<K>,

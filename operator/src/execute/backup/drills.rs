@@ -107,7 +107,7 @@ impl Executor<'_> {
     }
 }
 
-/// Builds a single-member copy of the cluster `of` that bootstraps from `backup`.
+/// Builds the EtcdCluster for a restore test: a single-member copy of `of` that bootstraps from `backup`.
 fn build_drill_cluster(
     of: &EtcdCluster,
     desired: &Desired,
@@ -160,7 +160,7 @@ fn build_drill_cluster(
     drill
 }
 
-/// If etcd version `than` is too old to restore `backup`, as after a downgrade, returns the version that wrote it.
+/// Returns the etcd version that wrote `backup` if `than` is too old to restore it, as after a downgrade.
 fn backup_version_if_too_new(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     than.check_can_restore(made).err().map(|it| it.made)

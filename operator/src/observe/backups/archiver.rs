@@ -14,8 +14,8 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
-/// The log archiver stays ready for at least this long. If a pod's readiness last changed this long or longer after its
-/// container started, the container must therefore have been ready at some point.
+/// Minimum time for which a log archiver stays ready. Used to infer that a container that is unready now was ready
+/// earlier: its readiness then last changed at least this long after the container started.
 const MIN_ARCHIVER_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -27,7 +27,7 @@ pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 /// Annotation that marks the backup taken before the original members of a joined cluster are removed.
 pub const BEFORE_REMOVAL_ANNOTATION: &str = "etcd.etcd.io/before-removal";
 
-/// Returns the name of the cluster that a backup pod reads, or an empty string.
+/// Returns the name of the cluster that `pod` backs up, or an empty string if the pod names none.
 pub(crate) fn cluster_of_backup_pod(pod: &Pod) -> String {
     cluster_of_backup(pod).cloned().unwrap_or_default()
 }

@@ -11,7 +11,7 @@ use crate::{
     resources::{backup::agent_pod::AGENT_CONTAINER, pod::ETCD_CONTAINER},
 };
 
-/// How often the restore pod's etcd sidecar may restart before the operator reports its exits even while it runs.
+/// After more restarts than this, the restore pod's etcd sidecar is reported as failing, even while it is running.
 const MAX_SIDECAR_RESTARTS: i32 = 2;
 
 /// Log text that shows that etcd 3.6 refused data with v2 API keys. The first pattern is for keys in the WAL, the
