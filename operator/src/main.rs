@@ -363,10 +363,10 @@ fn options_from_flags(
     })
 }
 
-/// Returns the cluster's DNS domain: `named` if set, else the one in `/etc/resolv.conf`, else the default.
-fn resolve_cluster_domain(named: Option<String>) -> String {
-    if let Some(named) = named.filter(|named| !named.is_empty()) {
-        return named;
+/// Returns the cluster's DNS domain: `configured` if set, else the one in `/etc/resolv.conf`, else the default.
+fn resolve_cluster_domain(configured: Option<String>) -> String {
+    if let Some(configured) = configured.filter(|configured| !configured.is_empty()) {
+        return configured;
     }
     let resolver = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
     let domain = identity::domain_from_resolv_conf(&resolver);

@@ -60,7 +60,7 @@ impl Schedule {
     /// Returns the first occurrence after `time`, or `None` if there is none, as for 30 February.
     #[must_use]
     pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
-        let found = self.searchable_cron()?.find_next_occurrence(&to_chrono(time)?, false).ok()?;
+        let found = self.cron_if_it_ever_fires()?.find_next_occurrence(&to_chrono(time)?, false).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
     }
 
@@ -72,11 +72,11 @@ impl Schedule {
     #[must_use]
     pub fn last_at_or_before(&self, time: Timestamp) -> Option<Timestamp> {
         let found =
-            self.searchable_cron()?.find_previous_occurrence(&to_chrono(time)?, true).ok()?;
+            self.cron_if_it_ever_fires()?.find_previous_occurrence(&to_chrono(time)?, true).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
     }
 
-    fn searchable_cron(&self) -> Option<&Cron> {
+    fn cron_if_it_ever_fires(&self) -> Option<&Cron> {
         self.ever_fires.then_some(&self.cron)
     }
 }
@@ -135,7 +135,7 @@ mod tests {
         let now: Timestamp = "2026-12-24T00:00:00Z".parse().unwrap();
         for text in ["0 2 31 6 *", "* * 30 2 *", "0 2 31W 4 *", "0 2 1 * +1#2"] {
             let schedule: Schedule = text.parse().unwrap();
-            assert!(schedule.never_fires() && schedule.searchable_cron().is_none(), "{text}");
+            assert!(schedule.never_fires() && schedule.cron_if_it_ever_fires().is_none(), "{text}");
             assert_eq!((schedule.next_after(now), schedule.last_at_or_before(now)), (None, None));
         }
     }

@@ -5,12 +5,12 @@
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-/// Returns an error message if `written` does not deserialize as `T`, or has a field that `T` lacks.
+/// Returns an error message if `input` does not deserialize as `T`, or has a field that `T` lacks.
 pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
-    written: &Value,
+    input: &Value,
 ) -> Option<String> {
-    match serde_json::from_value::<T>(written.clone()) {
-        Ok(read) => find_dropped_field(written, &json!(read))
+    match serde_json::from_value::<T>(input.clone()) {
+        Ok(read) => find_dropped_field(input, &json!(read))
             .map(|field| format!("{} is not a valid field", field.trim_start_matches('.'))),
         Err(error) => Some(error.to_string()),
     }

@@ -94,13 +94,13 @@ impl EtcdOptionDefaults {
 }
 
 /// Returns the bytes of a volume that are available for the database and its temporary second copy.
-pub(crate) fn database_capacity_bytes(volume: i128) -> i128 {
-    volume - WAL_RESERVED_BYTES.min(volume / 2)
+pub(crate) fn database_capacity_bytes(volume_bytes: i128) -> i128 {
+    volume_bytes - WAL_RESERVED_BYTES.min(volume_bytes / 2)
 }
 
 /// Returns the volume size in bytes that fits the WAL and two copies of a database of this size.
-pub(crate) fn required_volume_bytes(database: i64) -> i128 {
-    WAL_RESERVED_BYTES + 2 * i128::from(database)
+pub(crate) fn required_volume_bytes(database_bytes: i64) -> i128 {
+    WAL_RESERVED_BYTES + 2 * i128::from(database_bytes)
 }
 
 /// Returns the default backend quota for a volume of `volume` bytes: half of the space available to the database. The

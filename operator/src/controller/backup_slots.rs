@@ -17,7 +17,7 @@ use crate::cluster::identity::ClusterKey;
 /// How long a backup counts towards the limit. A pod that cannot be scheduled would otherwise keep its slot for hours.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Limits one namespace to a quarter of the slots for concurrent scheduled backups.
-const NAMESPACE_SHARE_DIVISOR: usize = 4;
+const NAMESPACE_SLOT_LIMIT_DIVISOR: usize = 4;
 
 /// The operator-wide slots that limit how many scheduled backups run at once. Clones share the same slots.
 #[derive(Clone)]
@@ -64,8 +64,8 @@ impl BackupSlots {
 }
 
 impl SlotsState {
-    /// Gives free slots to the longest-waiting clusters, and queues a reconcile for each of them except `asking`.
-    fn grant_free_slots(&mut self, limit: usize, asking: Option<&ClusterKey>) {
+    /// Gives free slots to the longest-waiting clusters, and queues a reconcile for each of them except `requester`.
+    fn grant_free_slots(&mut self, limit: usize, requester: Option<&ClusterKey>) {
         let Self { taken, line, in_line } = self;
         if taken.len() >= limit {
             return;
@@ -74,7 +74,7 @@ impl SlotsState {
         for (namespace, _) in taken.keys() {
             *by_namespace.entry(namespace.clone()).or_default() += 1;
         }
-        let share = limit.div_ceil(NAMESPACE_SHARE_DIVISOR);
+        let share = limit.div_ceil(NAMESPACE_SLOT_LIMIT_DIVISOR);
         line.retain(|(cluster, queue)| {
             if taken.len() >= limit || by_namespace.get(&cluster.0).is_some_and(|it| *it >= share) {
                 return true;
@@ -82,7 +82,7 @@ impl SlotsState {
             *by_namespace.entry(cluster.0.clone()).or_default() += 1;
             taken.insert(cluster.clone(), Instant::now());
             in_line.remove(cluster);
-            if asking != Some(cluster) {
+            if requester != Some(cluster) {
                 queue.request(cluster, Priority::Background);
             }
             false

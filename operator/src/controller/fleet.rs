@@ -25,7 +25,7 @@ const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
 
 /// A member's outage is blamed on a restart if the member last responded within this time of its new pod's creation.
-const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_secs(60);
+const RESTART_ATTRIBUTION_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
     observed.pods.get(&member.ordinal).is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready)
@@ -47,7 +47,7 @@ impl ReconcileRound<'_> {
         let is_edited = observed.status.observed_generation != desired.generation
             || outdated().any(|pod| pod.rendering >= RENDERING_VERSION);
         let is_outdated = outdated().next().is_some();
-        let was_edited = memory.track_rollout_edit(self.cluster, is_outdated, is_edited);
+        let was_edited = memory.track_user_edit_during_rollout(self.cluster, is_outdated, is_edited);
         // After a change by the user, a member that stays down says nothing about the release.
         let is_exempt = is_edited || was_edited || desired.paused || desired.deleting;
         let (key, rollout) = (desired.identity.key(), &memory.rollout);
@@ -61,7 +61,7 @@ impl ReconcileRound<'_> {
             }
             Some(member) if self.should_member_run(member.ordinal) => {}
             None if needs_slot => {
-                if let Some((member, restarted)) = self.find_earlier_restart(observed) {
+                if let Some((member, restarted)) = self.find_restart_by_previous_operator(observed) {
                     let downtime = now.duration_since(restarted).try_into().unwrap_or_default();
                     rollout.record_inherited_restart(&key, member, downtime);
                 }
@@ -79,12 +79,12 @@ impl ReconcileRound<'_> {
     /// Returns a member that a previous operator process restarted and that is still down, with the restart time. Such
     /// a member has the new pod template, and last responded just before its pod was created. A member that was already
     /// broken would have stopped responding much earlier.
-    fn find_earlier_restart(&self, observed: &Observed) -> Option<(RestartedMember, Timestamp)> {
+    fn find_restart_by_previous_operator(&self, observed: &Observed) -> Option<(RestartedMember, Timestamp)> {
         let is_down_since_restart = |ordinal: u32, pod: &PodView| {
             let name = self.desired.identity.member_name(ordinal);
             let member = observed.status.members.iter().find(|it| it.name == name)?;
             let gap = pod.created?.duration_since(member.last_seen.as_ref()?.0);
-            Some(gap.abs() <= MAX_RESTART_GAP)
+            Some(gap.abs() <= RESTART_ATTRIBUTION_WINDOW)
         };
         let (ordinal, pod) = observed.pods.iter().find(|(ordinal, pod)| {
             pod.template.as_ref() == Some(&self.desired.template_hash)

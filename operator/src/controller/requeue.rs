@@ -29,7 +29,7 @@ const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
 /// The maximum requeue delay while no member responds. Each attempt occupies a reconcile slot for seconds.
-const MAX_UNREACHABLE_DELAY: Duration = Duration::from_secs(60);
+const MAX_UNREACHABLE_REQUEUE_DELAY: Duration = Duration::from_secs(60);
 
 /// Whether the operator queried at least one member or cluster to be joined, and every query failed.
 fn is_unreachable(observed: &Observed) -> bool {
@@ -117,7 +117,7 @@ impl ReconcileRound<'_> {
             return shortest;
         }
         let longest = if is_unreachable(observed) {
-            idle.max(MAX_UNREACHABLE_DELAY)
+            idle.max(MAX_UNREACHABLE_REQUEUE_DELAY)
         } else if observed.reports.values().any(Result::is_err) {
             // A repair may be waiting for a timeout, however large the fleet is.
             shortest

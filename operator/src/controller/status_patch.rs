@@ -26,15 +26,15 @@ const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
     /// When the API server last rejected a status because the CRD has only the fields of the first operator release.
-    later_fields: LastCrdRejectionTime,
+    post_first_release_fields: LastStatusRejectionTime,
     /// When the CRD last rejected just `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals` in a status.
-    restore_fields: LastCrdRejectionTime,
+    restore_fields: LastStatusRejectionTime,
 }
 
 impl CrdCompatibility {
     /// Whether a recent rejection showed that the installed CRD is from the operator's first release.
     pub(super) fn is_first_release_crd(&self) -> bool {
-        self.later_fields.is_recent()
+        self.post_first_release_fields.is_recent()
     }
 
     /// Returns `status` without its newest fields, to retry after an outdated CRD rejected it. Records the rejection.
@@ -50,7 +50,7 @@ impl CrdCompatibility {
             // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster.
             return reduced;
         } else {
-            (&self.later_fields, status.clone().with_first_release_fields())
+            (&self.post_first_release_fields, status.clone().with_first_release_fields())
         };
         if refused.record_rejection() {
             warn!(
@@ -64,9 +64,9 @@ impl CrdCompatibility {
 }
 
 #[derive(Default)]
-struct LastCrdRejectionTime(Mutex<Option<Instant>>);
+struct LastStatusRejectionTime(Mutex<Option<Instant>>);
 
-impl LastCrdRejectionTime {
+impl LastStatusRejectionTime {
     fn is_recent(&self) -> bool {
         self.lock().is_some_and(|at| at.elapsed() < CRD_RECHECK_INTERVAL)
     }

@@ -38,22 +38,22 @@ const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of clusters whose status is written at once. An outage stops the members of thousands of
 /// clusters, and their reports would otherwise queue up in front of every reconcile's API requests.
-const MAX_CONCURRENT_REPORTS: usize = 16;
+const MAX_CONCURRENT_STATUS_WRITES: usize = 16;
 
-/// Marks stopped members in a cluster's status whenever its pods change. `touched` yields these clusters. They are
+/// Marks stopped members in a cluster's status whenever its pods change. `changed` yields these clusters. They are
 /// handled concurrently, so that a blocked request for one cluster does not delay the others.
 pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
-    mut touched: UnboundedReceiver<ClusterKey>,
+    mut changed: UnboundedReceiver<ClusterKey>,
 ) {
-    let slots = Semaphore::new(MAX_CONCURRENT_REPORTS);
+    let slots = Semaphore::new(MAX_CONCURRENT_STATUS_WRITES);
     let mut checks = FuturesUnordered::new();
     // For each running check: whether the pods have changed again since it started.
     let mut running = BTreeMap::new();
     loop {
         tokio::select! {
             biased;
-            Some(cluster) = touched.recv() => {
+            Some(cluster) = changed.recv() => {
                 let is_running = running.contains_key(&cluster);
                 running.insert(cluster.clone(), is_running);
                 if !is_running {
@@ -82,7 +82,7 @@ async fn sync_status_with_pods(
     loop {
         sleep(pause).await;
         let _slot = slots.acquire().await;
-        let Some(_permit) = context.shard.work_permit(cluster.clone()) else { return cluster };
+        let Some(_permit) = context.shard.try_acquire_work_permit(cluster.clone()) else { return cluster };
         let Some(seen) = context.shard.cached_cluster(&cluster) else { return cluster };
         // Members stop whether or not the spec is valid.
         let Ok(identity) = cluster_identity(&seen, &context.options.domain) else { return cluster };
@@ -129,19 +129,19 @@ fn should_members_run(
 }
 
 /// Marks stopped members in the cluster's status, and returns `true` if it wrote the status. Reads the pods from the
-/// API server. If that read fails or takes longer than `limit`, uses the `cached` pods instead.
+/// API server. If that read fails or takes longer than `time_limit`, uses the `cached` pods instead.
 async fn write_stopped_members_status(
     context: &ReconcileContext,
     seen: &EtcdCluster,
     identity: &ClusterIdentity,
     cached: BTreeMap<u32, PodView>,
-    is_lost: bool,
-    limit: Duration,
+    may_report_quorum_loss: bool,
+    time_limit: Duration,
 ) -> bool {
-    let live = timeout(limit, list_live_pods(&context.backend.kube, identity)).await;
+    let live = timeout(time_limit, list_live_pods(&context.backend.kube, identity)).await;
     let pods = live.ok().and_then(Result::ok).unwrap_or(cached);
     let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
-    let status = if is_lost && report::has_unreported_quorum_loss(identity, &before, &pods) {
+    let status = if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
         report::quorum_lost_status(identity, &before, &pods, now)
     } else if report::lists_stopped_as_healthy(identity, &before, &pods) {
         report::mark_stopped_members(identity, &before, &pods, now)
@@ -150,7 +150,7 @@ async fn write_stopped_members_status(
     };
     let (status, version) = (drop_fields_unknown_to_crd(context, status), seen.resource_version());
     let written = apply_status_at_version(context, seen, &status, version);
-    if !matches!(timeout(limit, written).await, Ok(Ok(()))) {
+    if !matches!(timeout(time_limit, written).await, Ok(Ok(()))) {
         return false;
     }
     context.memory.record_concurrent_status(seen, status.clone());

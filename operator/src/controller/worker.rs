@@ -98,7 +98,7 @@ impl ReconcileContext {
             indexes: watches.indexes.clone(),
             secrets: watches.secrets.clone(),
             queue: watches.queue.clone(),
-            gauges: options.metrics.add_queue(),
+            gauges: options.metrics.register_work_queue(),
             shard: Shard::new(&options, watches.clusters.clone(), watches.namespaces.clone()),
             backup_slots: term.backup_slots.clone(),
             connections: ConnectionPool::default(),
@@ -239,7 +239,7 @@ async fn reconcile_if_managed(
 
 async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) -> Requeue {
     context.forget_cluster(key);
-    context.shard.forget_release(key);
+    context.shard.clear_pending_release(key);
     context.gauges.set_unmanaged(key, false);
     let Err(failed) = report_orphaned_users(context, key).await else { return Requeue::OnChange };
     let ((namespace, cluster), error) = (key, error_chain_to_string(&failed));

@@ -258,7 +258,7 @@ impl Executor<'_> {
         if let Some(template) = claim_template(live) {
             rendered["spec"]["volumeClaimTemplates"] = json!([template]);
         }
-        if self.has_sleep_hooks().await? {
+        if self.supports_sleep_hooks().await? {
             pod::add_pre_stop_sleep(&mut rendered["spec"]["template"]);
         }
         // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
@@ -277,7 +277,7 @@ impl Executor<'_> {
 
     /// Whether the API server accepts the `sleep` action in lifecycle hooks. Before Kubernetes 1.30, it drops the action
     /// and then rejects the empty hook. The etcd image has no `sleep` program to run instead.
-    async fn has_sleep_hooks(&self) -> Result<bool, WriteFailed> {
+    async fn supports_sleep_hooks(&self) -> Result<bool, WriteFailed> {
         let ask = || async {
             match self.backend.kube.apiserver_version().await {
                 // Some providers append a `+`.
@@ -286,7 +286,7 @@ impl Executor<'_> {
                 Err(source) => Err(new_write_error("read", "path", "/version".to_owned(), source)),
             }
         };
-        self.memory.has_sleep_hooks.get_or_try_init(ask).await.copied()
+        self.memory.supports_sleep_hooks.get_or_try_init(ask).await.copied()
     }
 
     /// Sets the StatefulSet's replicas without changing its pod template. Used if a newer operator release rendered the

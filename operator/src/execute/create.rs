@@ -41,14 +41,14 @@ pub(crate) async fn create_from_json<K: NamespacedResource>(
 }
 
 /// Creates a backup, restore or log archiver pod unless it exists. If the API server rejects the pod, retries without
-/// the CPU and memory requests that the operator added as defaults. `members` holds the resources that the user set for
-/// the etcd members. Requests that come from there are kept.
+/// the CPU and memory requests that the operator added as defaults. Keeps the requests that come from
+/// `member_resources`, which the user set for the etcd members.
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,
-    members: &ResourceRequirements,
+    member_resources: &ResourceRequirements,
 ) -> kube::Result<bool> {
-    let other = without_default_requests(&pod, members);
+    let other = without_default_requests(&pod, member_resources);
     let made = create_from_json(pods, pod).await;
     let is_refused = made.as_ref().is_err_and(|it| permanent_rejection(it).is_some());
     match other.filter(|_| is_refused) {

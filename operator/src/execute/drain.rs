@@ -50,7 +50,7 @@ impl Executor<'_> {
             if self.is_listed_as_ready(pod).await {
                 return Ok(draining(ENDPOINT_POLL_INTERVAL));
             }
-            self.memory.set_unlisted_since(self.cluster, Some(Instant::now()));
+            self.memory.set_endpoint_removal_time(self.cluster, Some(Instant::now()));
             return Ok(draining(PROXY_SYNC_DELAY));
         };
         match PROXY_SYNC_DELAY.saturating_sub(since.elapsed()) {
@@ -69,7 +69,7 @@ impl Executor<'_> {
         let own =
             || observed.pods.get_key_value(&target).filter(|it| it.1.serving_label != Some(false));
         let Some((&ordinal, pod)) = unlabelled.or_else(own) else { return Ok(Ok(())) };
-        self.memory.set_unlisted_since(self.cluster, None);
+        self.memory.set_endpoint_removal_time(self.cluster, None);
         let written = self.set_serving_label(ordinal, pod, ordinal != target).await?;
         Ok(written.and(Err(DeferReason::Stale("the pod"))))
     }

@@ -146,18 +146,18 @@ impl Executor<'_> {
     }
 }
 
-/// Whether `has` contains a field or list item that `desired` lacks. Fields with API server defaults are ignored.
-fn has_extra_fields(has: &Value, desired: &Value) -> bool {
-    match (has, desired) {
-        (Value::Object(has), Value::Object(desired)) => {
-            has.iter().any(|(key, value)| match desired.get(key) {
+/// Whether `actual` contains a field or list item that `desired` lacks. Fields with API server defaults are ignored.
+fn has_extra_fields(actual: &Value, desired: &Value) -> bool {
+    match (actual, desired) {
+        (Value::Object(actual), Value::Object(desired)) => {
+            actual.iter().any(|(key, value)| match desired.get(key) {
                 None | Some(Value::Null) => !is_api_server_default(key, value),
                 Some(desired) => has_extra_fields(value, desired),
             })
         }
-        (Value::Array(has), Value::Array(desired)) => {
-            let mut pairs = has.iter().zip(desired);
-            has.len() > desired.len() || pairs.any(|(has, desired)| has_extra_fields(has, desired))
+        (Value::Array(actual), Value::Array(desired)) => {
+            let mut pairs = actual.iter().zip(desired);
+            actual.len() > desired.len() || pairs.any(|(actual, desired)| has_extra_fields(actual, desired))
         }
         _ => false,
     }
@@ -168,51 +168,51 @@ fn is_api_server_default(key: &str, value: &Value) -> bool {
     API_SERVER_DEFAULTS.iter().any(|(name, default)| *name == key && *default == text)
 }
 
-/// Returns a copy of `has` without the fields and list items that `usual` lacks. Items are matched by merge key.
-fn without_extra_fields(has: &Value, usual: &Value) -> Value {
-    let trim_item = |(has, usual): (&Value, &Value)| without_extra_fields(has, usual);
-    match (has, usual) {
-        (Value::Object(has), Value::Object(usual)) => {
-            let kept = has.iter().filter_map(|(key, value)| {
-                let usual = usual.get(key)?;
-                let value = match drift::pair_by_merge_key(key, value, usual) {
+/// Returns a copy of `actual` without the fields and list items that `expected` lacks. Items are matched by merge key.
+fn without_extra_fields(actual: &Value, expected: &Value) -> Value {
+    let trim_item = |(actual, expected): (&Value, &Value)| without_extra_fields(actual, expected);
+    match (actual, expected) {
+        (Value::Object(actual), Value::Object(expected)) => {
+            let kept = actual.iter().filter_map(|(key, value)| {
+                let expected = expected.get(key)?;
+                let value = match drift::pair_by_merge_key(key, value, expected) {
                     Some(pairs) => pairs.into_iter().map(trim_item).collect(),
-                    None => without_extra_fields(value, usual),
+                    None => without_extra_fields(value, expected),
                 };
                 Some((key.clone(), value))
             });
             Value::Object(kept.collect())
         }
-        (Value::Array(has), Value::Array(usual)) if has.len() == usual.len() => {
-            has.iter().zip(usual).map(trim_item).collect()
+        (Value::Array(actual), Value::Array(expected)) if actual.len() == expected.len() => {
+            actual.iter().zip(expected).map(trim_item).collect()
         }
-        _ => has.clone(),
+        _ => actual.clone(),
     }
 }
 
-/// Compares two JSON values, and appends to `gone` the path of each field or list item that is in `has` but not in
-/// `kept`. Each path starts with the prefix `place`. Examples: `tolerations`, `containers.etcd.env.DEBUG`.
-fn collect_removed_paths(has: &Value, kept: &Value, place: &str, gone: &mut Vec<String>) {
+/// Compares two JSON values, and appends to `removed` the path of each field or list item that is in `actual` but not
+/// in `kept`. Each path starts with `prefix`. Examples: `tolerations`, `containers.etcd.env.DEBUG`.
+fn collect_removed_paths(actual: &Value, kept: &Value, prefix: &str, removed: &mut Vec<String>) {
     let name = |item: &Value| {
         let keys = ["name", "mountPath", "ip", "containerPort", "topologyKey"];
         let key = keys.iter().find_map(|key| item.get(key));
         key.map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned))
     };
-    let mut compare = |key: &str, has: &Value, kept: Option<&Value>| {
-        let place = format!("{place}{key}");
+    let mut compare = |key: &str, actual: &Value, kept: Option<&Value>| {
+        let path = format!("{prefix}{key}");
         match kept {
-            Some(kept) => collect_removed_paths(has, kept, &format!("{place}."), gone),
-            None => gone.push(place),
+            Some(kept) => collect_removed_paths(actual, kept, &format!("{path}."), removed),
+            None => removed.push(path),
         }
     };
-    match (has, kept) {
-        (Value::Object(has), Value::Object(kept)) => {
-            for (key, has) in has {
-                compare(key, has, kept.get(key));
+    match (actual, kept) {
+        (Value::Object(actual), Value::Object(kept)) => {
+            for (key, actual) in actual {
+                compare(key, actual, kept.get(key));
             }
         }
-        (Value::Array(has), Value::Array(kept)) => {
-            for item in has {
+        (Value::Array(actual), Value::Array(kept)) => {
+            for item in actual {
                 let Some(key) = name(item) else { continue };
                 let same = kept.iter().find(|it| name(it).as_ref() == Some(&key));
                 compare(&key, item, same);

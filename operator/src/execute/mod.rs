@@ -158,10 +158,10 @@ impl Executor<'_> {
     async fn prepare_action(
         &self,
         action: &Action,
-        since: Instant,
+        observed_at: Instant,
         observed: &Observed,
     ) -> StepResult {
-        match self.check_preconditions(action.preconditions(observed), since, observed).await? {
+        match self.check_preconditions(action.preconditions(observed), observed_at, observed).await? {
             Ok(()) => self.drain_member(action, observed).await,
             deferred => Ok(deferred),
         }
@@ -253,7 +253,7 @@ impl Executor<'_> {
             match self.connections.connect(self.backend.etcd.as_ref(), endpoint).await {
                 Ok(client)
                     if matches!(endpoint, MemberEndpoint::Pod(_))
-                        || has_observed_members(&client, observed).await =>
+                        || reports_observed_member_list(&client, observed).await =>
                 {
                     return Ok(client);
                 }
@@ -271,7 +271,7 @@ impl Executor<'_> {
 
 /// Whether `member` reports the same member list that the plan was based on. An external member's URL may point to a
 /// different cluster, whose quorum and join permission the operator has not checked.
-async fn has_observed_members(member: &MemberClient, observed: &Observed) -> bool {
+async fn reports_observed_member_list(member: &MemberClient, observed: &Observed) -> bool {
     let peers = |members: &[Member]| -> BTreeMap<u64, Vec<String>> {
         members.iter().map(|it| (it.id, it.peer_urls.clone())).collect()
     };

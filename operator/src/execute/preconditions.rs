@@ -24,14 +24,14 @@ use crate::{
 const MAX_OBSERVATION_AGE: Duration = Duration::from_millis(500);
 
 impl Executor<'_> {
-    /// Checks the preconditions in order and stops at the first that fails. `since` is when the members were observed.
+    /// Checks the preconditions in order until one fails. `observed_at` is when the members were observed.
     ///
     /// # Errors
     /// If an API request fails, or if the API server would reject the replacement pod.
     pub async fn check_preconditions(
         &self,
         preconditions: impl IntoIterator<Item = Precondition>,
-        since: Instant,
+        observed_at: Instant,
         observed: &Observed,
     ) -> Result<Result<(), DeferReason>, WriteFailed> {
         use Precondition::*;
@@ -41,12 +41,12 @@ impl Executor<'_> {
                 IsTooMany(id) => self.check_scale_down(id, observed).await,
                 IsLost(ordinal, loss) => self.confirm_data_loss(ordinal, loss, observed).await,
                 IsDismissed(id) => match self.is_removal_approved(id).await? {
-                    true => self.check_voters_see_leader(since, Some(id), observed).await,
+                    true => self.check_voters_see_leader(observed_at, Some(id), observed).await,
                     false => Err(DeferReason::Stale("the EtcdCluster")),
                 },
                 OthersAnswer(but) => {
                     let leaving = observed.report_by_ordinal(but).map(|it| it.member_id);
-                    self.check_voters_see_leader(since, leaving, observed).await
+                    self.check_voters_see_leader(observed_at, leaving, observed).await
                 }
                 KeepsVolume(ordinal) => {
                     require(self.has_intact_pvc(ordinal, observed).await, "the PVC")
@@ -182,15 +182,16 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Checks that every responding voter other than `leaving` still sees a leader. `since` is when the members were
-    /// last observed. If less than `MAX_OBSERVATION_AGE` has passed since then, succeeds without asking them again.
+    /// Checks that every responding voter other than `leaving` still sees a leader. `observed_at` is when the members
+    /// were last observed. If less than `MAX_OBSERVATION_AGE` has passed since then, succeeds without asking them
+    /// again.
     async fn check_voters_see_leader(
         &self,
-        since: Instant,
+        observed_at: Instant,
         leaving: Option<u64>,
         observed: &Observed,
     ) -> Result<(), DeferReason> {
-        if since.elapsed() < MAX_OBSERVATION_AGE {
+        if observed_at.elapsed() < MAX_OBSERVATION_AGE {
             return Ok(());
         }
         let voters = observed.responding_voter_endpoints().into_iter();
@@ -273,6 +274,6 @@ impl Executor<'_> {
     }
 }
 
-fn has_uid_and_is_not_terminating(live: &PersistentVolumeClaim, seen: &str) -> bool {
-    live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(seen)
+fn has_uid_and_is_not_terminating(live: &PersistentVolumeClaim, expected_uid: &str) -> bool {
+    live.metadata.deletion_timestamp.is_none() && live.uid().as_deref() == Some(expected_uid)
 }

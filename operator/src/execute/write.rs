@@ -92,9 +92,9 @@ impl Executor<'_> {
         &self,
         name: String,
         seen: ObservedVersion<'_>,
-        what: &'static str,
+        description: &'static str,
     ) -> StepResult {
-        self.delete_with_params::<K>(name, seen, DeleteParams::default(), what).await
+        self.delete_with_params::<K>(name, seen, DeleteParams::default(), description).await
     }
 
     pub(super) async fn delete_with_params<K: NamespacedResource>(
@@ -102,17 +102,17 @@ impl Executor<'_> {
         name: String,
         seen: ObservedVersion<'_>,
         params: DeleteParams,
-        what: &'static str,
+        description: &'static str,
     ) -> StepResult {
         if self.is_version_stale::<K>(&name, seen.version) {
-            return Ok(Err(DeferReason::Stale(what)));
+            return Ok(Err(DeferReason::Stale(description)));
         }
         let (uid, resource_version) = (Some(seen.uid.to_owned()), Some(seen.version.to_owned()));
         let preconditions = Some(Preconditions { uid, resource_version });
         let params = DeleteParams { preconditions, ..params };
         let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
-        self.handle_write_response("delete", name, seen.version, deleted, what)
+        self.handle_write_response("delete", name, seen.version, deleted, description)
             .map(|it| it.map(drop))
     }
 
@@ -121,27 +121,27 @@ impl Executor<'_> {
         &self,
         name: String,
         change: Value,
-        what: &'static str,
+        description: &'static str,
     ) -> StepResult {
         // A strategic merge patch can change one container without replacing the others.
-        Ok(self.patch_if_unchanged::<K>(name, Patch::Strategic, change, what).await?.map(drop))
+        Ok(self.patch_if_unchanged::<K>(name, Patch::Strategic, change, description).await?.map(drop))
     }
 
     /// Patches an object and returns the result. `change` must contain the observed `resourceVersion`.
     pub(super) async fn patch_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,
-        how: fn(Value) -> Patch<Value>,
+        patch_type: fn(Value) -> Patch<Value>,
         change: Value,
-        what: &'static str,
+        description: &'static str,
     ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
         let seen = change["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
         if self.is_version_stale::<K>(&name, &seen) {
-            return Ok(Err(DeferReason::Stale(what)));
+            return Ok(Err(DeferReason::Stale(description)));
         }
         let params = PatchParams::apply(FIELD_MANAGER);
-        let patched = self.namespaced_api::<K>().patch(&name, &params, &how(change)).await;
-        self.handle_write_response("patch", name, &seen, patched.map(Some), what)
+        let patched = self.namespaced_api::<K>().patch(&name, &params, &patch_type(change)).await;
+        self.handle_write_response("patch", name, &seen, patched.map(Some), description)
     }
 
     /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step. If the
@@ -153,7 +153,7 @@ impl Executor<'_> {
         name: String,
         version: &str,
         answer: kube::Result<Option<K>>,
-        what: &'static str,
+        description: &'static str,
     ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
         let has_moved = answer.as_ref().is_err_and(|error| has_status_code(error, &[404, 409]));
         let is_same = |it: &K| it.resource_version().as_deref() == Some(version);
@@ -163,7 +163,7 @@ impl Executor<'_> {
             self.memory.record_stale_resource_version(self.cluster, object, version);
         }
         match answer {
-            Err(_) if has_moved => Ok(Err(DeferReason::Stale(what))),
+            Err(_) if has_moved => Ok(Err(DeferReason::Stale(description))),
             Err(source) => Err(new_write_error(verb, &K::kind(&()), name, source)),
             Ok(object) => Ok(Ok(object)),
         }

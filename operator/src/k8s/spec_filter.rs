@@ -116,7 +116,7 @@ struct StringScanner {
 
 impl StringScanner {
     /// How many bytes of each JSON string are kept. This is longer than any key that the filter looks for.
-    const KEPT_BYTES: usize = 16;
+    const MAX_STRING_PREFIX_BYTES: usize = 16;
 
     /// Returns whether `byte` belongs to a string, including its quotes.
     fn scan(&mut self, byte: u8) -> bool {
@@ -129,7 +129,7 @@ impl StringScanner {
         }
         self.is_open = self.is_escaped || byte != b'"';
         self.is_escaped = !self.is_escaped && byte == b'\\';
-        if self.is_open && self.start.len() < Self::KEPT_BYTES {
+        if self.is_open && self.start.len() < Self::MAX_STRING_PREFIX_BYTES {
             self.start.push(byte);
         }
         true

@@ -22,13 +22,13 @@ pub(super) struct BackoffState {
 }
 
 impl ReconcileMemory {
-    /// Returns the delay before the next reconcile of a cluster that is waiting for `what`. `longest` caps the delay.
+    /// Returns the delay before the next reconcile of a cluster that is waiting for `what`. `max_delay` caps the delay.
     #[must_use]
     pub fn next_backoff_delay(
         &self,
         cluster: &EtcdCluster,
         what: String,
-        longest: Duration,
+        max_delay: Duration,
     ) -> Duration {
         let what = format!("{what} {}", cluster.metadata.generation.unwrap_or_default());
         let now = Instant::now();
@@ -39,7 +39,7 @@ impl ReconcileMemory {
         });
         let pause = (waited / BACKOFF_DIVISOR).max(MIN_REQUEUE_DELAY);
         // Add jitter, so that clusters waiting on the same outage do not all retry at once.
-        pause.mul_f64(0.9 + 0.2 * fastrand::f64()).min(longest)
+        pause.mul_f64(0.9 + 0.2 * fastrand::f64()).min(max_delay)
     }
 
     /// Resets the cluster's backoff when it is no longer waiting.

@@ -52,10 +52,10 @@ impl ReconcileMemory {
         })
     }
 
-    /// Makes the cached certificates expire `time` from now. A change of their inputs still invalidates them earlier.
-    pub(crate) fn extend_certificate_cache(&self, cluster: &EtcdCluster, time: Duration) {
+    /// Makes the cached certificates expire `ttl` from now. A change of their inputs still invalidates them earlier.
+    pub(crate) fn extend_certificate_cache(&self, cluster: &EtcdCluster, ttl: Duration) {
         self.with_cluster_memory(cluster, |state| {
-            state.certificates.iter_mut().for_each(|it| it.until = Instant::now() + time);
+            state.certificates.iter_mut().for_each(|it| it.until = Instant::now() + ttl);
         });
     }
 

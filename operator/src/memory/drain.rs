@@ -26,7 +26,7 @@ impl ReconcileMemory {
         })
     }
 
-    pub(crate) fn set_unlisted_since(&self, cluster: &EtcdCluster, since: Option<Instant>) {
+    pub(crate) fn set_endpoint_removal_time(&self, cluster: &EtcdCluster, since: Option<Instant>) {
         self.with_cluster_memory(cluster, |state| {
             if let Some(drain) = &mut state.drain {
                 drain.unlisted_since = since;

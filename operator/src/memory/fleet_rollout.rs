@@ -146,10 +146,10 @@ impl FleetRollout {
         self.lock().insert(cluster.clone(), slot);
     }
 
-    /// Records that the cluster's restarted member is healthy. Frees the rollout slot unless `has_more` is true.
-    pub(crate) fn record_recovery(&self, cluster: &ClusterKey, has_more: bool) {
+    /// Records that the cluster's restarted member is healthy. Frees the rollout slot unless `needs_slot` is true.
+    pub(crate) fn record_recovery(&self, cluster: &ClusterKey, needs_slot: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
-        if has_more { self.set_restarted_member(cluster, None) } else { self.release(cluster) }
+        if needs_slot { self.set_restarted_member(cluster, None) } else { self.release(cluster) }
     }
 
     pub(crate) fn restarted_member(&self, cluster: &ClusterKey) -> Option<RestartedMember> {
@@ -168,7 +168,7 @@ impl FleetRollout {
 impl ReconcileMemory {
     /// Remembers and returns whether the user has edited the cluster since its pods became outdated. Restarts after an
     /// edit are exempt from the fleet-wide limit. `is_edited` says whether the current reconcile sees an edit.
-    pub(crate) fn track_rollout_edit(
+    pub(crate) fn track_user_edit_during_rollout(
         &self,
         cluster: &EtcdCluster,
         is_outdated: bool,
@@ -190,7 +190,7 @@ impl ReconcileMemory {
         edited: bool,
     ) -> Option<String> {
         let key = cluster_key(cluster);
-        if self.track_rollout_edit(cluster, outdated > 0, edited) {
+        if self.track_user_edit_during_rollout(cluster, outdated > 0, edited) {
             self.rollout.release(&key);
             return None;
         }
@@ -203,7 +203,7 @@ impl ReconcileMemory {
 
     /// Releases the cluster's rollout slot.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
-        self.track_rollout_edit(cluster, false, false);
+        self.track_user_edit_during_rollout(cluster, false, false);
         self.rollout.release(&cluster_key(cluster));
     }
 }

@@ -51,7 +51,7 @@ pub struct ReconcileMemory {
     clusters: Mutex<BTreeMap<ClusterKey, Box<ClusterMemory>>>,
     pub(crate) rollout: FleetRollout,
     /// Whether the API server accepts the `sleep` action in a `preStop` hook. Empty until the first check.
-    pub(crate) has_sleep_hooks: OnceCell<bool>,
+    pub(crate) supports_sleep_hooks: OnceCell<bool>,
 }
 
 #[derive(Default)]
@@ -76,7 +76,7 @@ impl ReconcileMemory {
     }
 
     pub(crate) fn with_rollout(alive: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
-        Self { alive, clusters: Mutex::default(), rollout, has_sleep_hooks: OnceCell::new() }
+        Self { alive, clusters: Mutex::default(), rollout, supports_sleep_hooks: OnceCell::new() }
     }
 
     /// Drops the state of a cluster that was deleted or has moved to another shard.

@@ -60,11 +60,11 @@ pub(super) struct ControllerCollector {
 }
 
 impl ControllerCollector {
-    pub(super) fn add_queue(&self) -> Arc<QueueGauges> {
+    pub(super) fn register_work_queue(&self) -> Arc<QueueGauges> {
         register(&self.queues, QueueGauges::default())
     }
 
-    pub(super) fn add_cache(&self, resource: String) -> Arc<CacheSyncState> {
+    pub(super) fn register_watch_cache(&self, resource: String) -> Arc<CacheSyncState> {
         register(&self.caches, CacheSyncState { resource, is_pending: AtomicBool::new(true) })
     }
 

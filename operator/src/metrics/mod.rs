@@ -197,13 +197,13 @@ impl Metrics {
         self.0.clusters.set_cluster_caches(clusters);
     }
 
-    pub(crate) fn add_queue(&self) -> Arc<QueueGauges> {
-        self.0.controllers.add_queue()
+    pub(crate) fn register_work_queue(&self) -> Arc<QueueGauges> {
+        self.0.controllers.register_work_queue()
     }
 
     /// Registers the watch cache for `resource`. The operator is not ready until that cache has synced.
-    pub(crate) fn add_cache(&self, resource: String) -> Arc<CacheSyncState> {
-        self.0.controllers.add_cache(resource)
+    pub(crate) fn register_watch_cache(&self, resource: String) -> Arc<CacheSyncState> {
+        self.0.controllers.register_watch_cache(resource)
     }
 
     /// Returns the resources, such as `pods`, whose caches have not synced. The operator is not ready while there are any.

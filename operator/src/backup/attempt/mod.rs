@@ -162,20 +162,20 @@ fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
 }
 
 /// Returns the next step for a backup whose pod cannot be created yet. The backup keeps waiting, except that it fails
-/// after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup or `refused` is true.
+/// after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup or `is_pod_rejected` is true.
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,
     why: String,
-    refused: bool,
+    is_pod_rejected: bool,
     now: Timestamp,
 ) -> BackupStep {
     let is_scheduled = seen.backup.annotations().contains_key(SCHEDULED_ANNOTATION);
     let status = status_with_cluster_id(seen).with_wait_reason(BackupWaitReason::NotStarted, why);
-    if is_past_retry_timeout(seen, now) && (refused || is_scheduled) {
+    if is_past_retry_timeout(seen, now) && (is_pod_rejected || is_scheduled) {
         return failed_backup_step(seen, status);
     }
-    let delay = if refused { INITIAL_RETRY_DELAY } else { QUEUED_BACKUP_POLL_INTERVAL };
+    let delay = if is_pod_rejected { INITIAL_RETRY_DELAY } else { QUEUED_BACKUP_POLL_INTERVAL };
     BackupStep::status_only(status, Some(delay))
 }
 

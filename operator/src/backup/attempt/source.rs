@@ -11,11 +11,11 @@ use crate::{
 /// Returns the name of the source member and the store, or the reason why the backup must wait.
 pub(super) fn select_member_and_store(
     seen: &ObservedBackup<'_>,
-    number: u32,
+    attempt: u32,
 ) -> Result<(String, Store), (BackupWaitReason, String)> {
     let (cluster, store) =
         resolve_cluster_and_store(seen).map_err(|why| (BackupWaitReason::NotStarted, why))?;
-    let member = select_snapshot_member(seen.backup, cluster, number).ok_or_else(|| {
+    let member = select_snapshot_member(seen.backup, cluster, attempt).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
             "no member of EtcdCluster {name} is healthy: the backup will start when a member is \
@@ -71,13 +71,13 @@ fn resolve_store<'a>(
     })
 }
 
-/// Selects a healthy voter to take the snapshot from, for attempt `number`. Different backups and attempts use
+/// Selects a healthy voter to take the snapshot from, for the given attempt. Different backups and attempts use
 /// different members, so that one member with diverged data cannot spoil every backup. The leader is tried last,
 /// because a snapshot adds load.
 fn select_snapshot_member<'a>(
     backup: &EtcdBackup,
     cluster: &'a EtcdCluster,
-    number: u32,
+    attempt: u32,
 ) -> Option<&'a MemberStatus> {
     let members = cluster.status.iter().flat_map(|status| &status.members);
     // A backup pod has neither the address of an external member nor credentials for it.
@@ -87,7 +87,7 @@ fn select_snapshot_member<'a>(
     let first = uid_hash(backup) % healthy.len().max(1);
     healthy.rotate_left(first);
     healthy.extend(leader);
-    let turn = usize::try_from(number - 1).unwrap_or_default() % healthy.len().max(1);
+    let turn = usize::try_from(attempt - 1).unwrap_or_default() % healthy.len().max(1);
     healthy.get(turn).copied()
 }
 

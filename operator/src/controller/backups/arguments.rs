@@ -25,7 +25,7 @@ pub(super) fn optional_backup_args(
     [
         retention_args(backup, effective),
         cluster_creation_time_args(cluster),
-        only_found_flag_args(attempt),
+        lookup_only_args(attempt),
         recovery_count_and_log_args(cluster),
         compression_and_encryption_args(cluster),
     ]
@@ -50,7 +50,7 @@ fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
 }
 
 /// Returns `--only-found` if the pod should only look for an earlier cluster's stored backup, and not take a snapshot.
-fn only_found_flag_args(attempt: &BackupAttempt) -> Vec<String> {
+fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }

@@ -19,7 +19,7 @@ use crate::cluster::identity::ClusterKey;
 
 /// The maximum number of running reconciles. It bounds connections and memory: a reconcile that waits for three
 /// unreachable members holds about 300 KiB.
-const MAX_RUNNING: usize = 256;
+const MAX_RUNNING_RECONCILES: usize = 256;
 const MAX_RUNNING_PER_NAMESPACE: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -148,7 +148,7 @@ impl FairQueue {
             self.request(&key, Priority::Background, at);
         }
         loop {
-            let (key, ticket, priority) = self.take_first_startable()?;
+            let (key, ticket, priority) = self.pop_next_startable_cluster()?;
             if priority == Priority::Urgent && is_down(&key) {
                 self.enqueue(&key, ticket, Priority::Background);
                 continue;
@@ -168,8 +168,8 @@ impl FairQueue {
         });
     }
 
-    fn take_first_startable(&mut self) -> Option<(ClusterKey, Ticket, Priority)> {
-        let allowed = PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING));
+    fn pop_next_startable_cluster(&mut self) -> Option<(ClusterKey, Ticket, Priority)> {
+        let allowed = PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING_RECONCILES));
         let firsts =
             allowed.filter_map(|it| Some((self.startable[it as usize].first_key_value()?, it)));
         let ((&(_, ticket), namespace), priority) = firsts.min()?;
@@ -285,7 +285,7 @@ mod tests {
         (0..600).for_each(|name| queue.request(&key(0, name), Edit, now));
         assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_PER_NAMESPACE);
         (0..6000).for_each(|name| queue.request(&key(name % 10, name), Edit, now));
-        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING - MAX_RUNNING_PER_NAMESPACE);
+        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_RECONCILES - MAX_RUNNING_PER_NAMESPACE);
         queue.request(&key("quiet", "demo"), Edit, now);
         assert_eq!(queue.start_next(now, |_| false), None);
         assert_eq!(
@@ -300,7 +300,7 @@ mod tests {
     fn background_work_leaves_slots_for_changes() {
         let (mut queue, now) = (FairQueue::default(), Instant::now());
         (0..1000).for_each(|namespace| queue.request(&key(namespace, "a"), Background, now));
-        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING / 2);
+        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_RECONCILES / 2);
         queue.request(&key(999, "a"), Urgent, now);
         assert_eq!(start_all(&mut queue, now), [key(999, "a")]);
     }
@@ -343,8 +343,8 @@ mod tests {
         (0..1000).for_each(|namespace| queue.request(&key(namespace, "down"), Urgent, now));
         queue.request(&key(0, "degraded"), Urgent, now);
         let started: Vec<_> = from_fn(|| queue.start_next(now, |it| it.1 == "down")).collect();
-        assert_eq!(started.len(), MAX_RUNNING / 2 + 1);
+        assert_eq!(started.len(), MAX_RUNNING_RECONCILES / 2 + 1);
         assert!(started.contains(&key(0, "degraded")));
-        assert_eq!(queue.backlog().0, 1000 - MAX_RUNNING / 2);
+        assert_eq!(queue.backlog().0, 1000 - MAX_RUNNING_RECONCILES / 2);
     }
 }

@@ -30,12 +30,12 @@ pub(super) enum Requeue {
 
 /// A requeued cluster gets urgent priority if its last reconcile and its requeue delay were both shorter than this.
 /// Clusters that hang, or have been waiting for a while, get background priority.
-const WORK_IN_PROGRESS_THRESHOLD: Duration = Duration::from_secs(1);
+const URGENT_REQUEUE_THRESHOLD: Duration = Duration::from_secs(1);
 
 impl Requeue {
     fn delay_and_priority(self, last_duration: Duration) -> Option<(Duration, Priority)> {
         let Self::After(delay) = self else { return None };
-        let is_in_progress = delay.max(last_duration) < WORK_IN_PROGRESS_THRESHOLD;
+        let is_in_progress = delay.max(last_duration) < URGENT_REQUEUE_THRESHOLD;
         Some((delay, if is_in_progress { Priority::Urgent } else { Priority::Background }))
     }
 }

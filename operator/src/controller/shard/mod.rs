@@ -152,7 +152,7 @@ impl Shard {
 
     /// Returns a guard that keeps the cluster in this shard, or `None` if this operator does not manage the cluster. A
     /// missing cluster always gets a guard: the only work is to report it as missing, which any shard can safely do.
-    pub(super) fn work_permit(&self, key: ClusterKey) -> Option<WorkPermit<'_>> {
+    pub(super) fn try_acquire_work_permit(&self, key: ClusterKey) -> Option<WorkPermit<'_>> {
         if self.cached_cluster(&key).is_some_and(|it| self.ownership(&it) != Ownership::Manage) {
             return None;
         }
@@ -168,7 +168,7 @@ impl Shard {
     }
 
     /// Forgets that this shard was releasing the cluster. Call it once the cache shows the new `status.shardLease`.
-    pub(super) fn forget_release(&self, key: &ClusterKey) {
+    pub(super) fn clear_pending_release(&self, key: &ClusterKey) {
         self.lock().releasing.remove(key);
     }
 
@@ -222,7 +222,7 @@ pub(super) async fn reconcile_ownership(
     let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
     let ownership = shard.ownership(cluster);
     if ownership != Ownership::Release {
-        shard.forget_release(&key);
+        shard.clear_pending_release(&key);
     }
     let is_unmanaged =
         !matches!(ownership, Ownership::Manage | Ownership::Ignore | Ownership::Release);

@@ -29,10 +29,10 @@ use crate::{
     metrics::Metrics,
 };
 
-const PENDING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const TAKEOVER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for another shard to release a cluster before logging a warning. It normally takes seconds.
-const LONG_WAIT_THRESHOLD: Duration = Duration::from_secs(60);
-const MAX_CONCURRENT_CLAIMS: usize = 16;
+const TAKEOVER_WARNING_DELAY: Duration = Duration::from_secs(60);
+const MAX_CONCURRENT_TAKEOVERS: usize = 16;
 
 /// The clusters that match this shard's selectors but still belong to other shards, keyed by the owner's Lease.
 #[derive(Default)]
@@ -118,7 +118,7 @@ async fn take_over_from(lease: &str, context: &ReconcileContext) {
 async fn wait_until_released(shard: &Shard, lease: &str) {
     let (began, mut is_logged) = (Instant::now(), false);
     while let Some(example) = shard.clusters_held_by(lease).first() {
-        if began.elapsed() >= LONG_WAIT_THRESHOLD && !std::mem::replace(&mut is_logged, true) {
+        if began.elapsed() >= TAKEOVER_WARNING_DELAY && !std::mem::replace(&mut is_logged, true) {
             let (namespace, cluster) = (&example.metadata.namespace, &example.metadata.name);
             warn!(
                 namespace,
@@ -129,7 +129,7 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                  permission to update the other shard's Lease"
             );
         }
-        sleep(PENDING_CHECK_INTERVAL).await;
+        sleep(TAKEOVER_POLL_INTERVAL).await;
     }
 }
 
@@ -144,5 +144,5 @@ async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
             debug!(lease, %error, "failed to take over a cluster from another shard");
         }
     };
-    futures::stream::iter(clusters).for_each_concurrent(MAX_CONCURRENT_CLAIMS, claim).await;
+    futures::stream::iter(clusters).for_each_concurrent(MAX_CONCURRENT_TAKEOVERS, claim).await;
 }

@@ -56,10 +56,10 @@ impl ReconcileRound<'_> {
     ) -> Result<bool, ReconcileFailed> {
         let desired = self.desired;
         if desired.paused {
-            return self.mark_users_cluster_paused().await.map(|()| true);
+            return self.report_pause_on_users().await.map(|()| true);
         }
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
-        let users = self.accepted_users().await?;
+        let users = self.enforce_user_limit().await?;
         let Some(users) = users.filter(|it| !desired.deleting && (!it.is_empty() || serves_tls))
         else {
             return Ok(true);
@@ -108,7 +108,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Returns the EtcdUsers within the per-cluster limit, and marks the rest `TooManyUsers`. `None` before cache sync.
-    async fn accepted_users(&self) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
+    async fn enforce_user_limit(&self) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
         let identity = &self.desired.identity;
         let Some(users) = self.context.indexes.cluster_users(&identity.namespace, &identity.name)
         else {
@@ -129,7 +129,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
-    async fn mark_users_cluster_paused(&self) -> Result<(), ReconcileFailed> {
+    async fn report_pause_on_users(&self) -> Result<(), ReconcileFailed> {
         let users = self.context.indexes.etcd_users(&self.desired.identity).unwrap_or_default();
         let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
@@ -177,7 +177,7 @@ impl ReconcileRound<'_> {
         &self,
         users: &[Arc<EtcdUser>],
         observed: &Observed,
-        all_require: bool,
+        all_require_certs: bool,
     ) -> Result<Result<UserSyncOutcome, String>, ReconcileFailed> {
         let voters = observed.responding_voters();
         let Some((pod, _)) = voters.first() else {
@@ -200,7 +200,7 @@ impl ReconcileRound<'_> {
                 None => drop(target.remove(&name)),
             }
         }
-        if !found.enabled && !target.is_empty() && !all_require {
+        if !found.enabled && !target.is_empty() && !all_require_certs {
             let why = "members are still being restarted to require client certificates";
             self.write_user_statuses(users, &UserCondition::not_ready("MembersRestarting", why))
                 .await?;

@@ -46,8 +46,8 @@ use crate::{
 };
 pub(super) use secret_versions::{SecretVersions, SecretsDigest};
 use source::{
-    CacheNeed, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
-    watch_results,
+    CacheRequirement, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
+    watch_events_and_errors,
 };
 use triggers::{ReconcileTriggers, needs_reconcile, owning_cluster};
 
@@ -86,22 +86,22 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     // The receiver lives as long as the watches.
     let on_pod_change = move |cluster| drop(touch.send(cluster));
     watches.watch_managed_kind(
-        CacheNeed::Required,
+        CacheRequirement::Required,
         trim::trim_pod_spec,
         move |it| writer.apply_watcher_event(it),
         on_pod_change,
     );
     let (claims, mut writer) = IndexedStore::with_writer(cluster_of_claim);
-    watches.watch_managed_kind(CacheNeed::Required, |_| (), move |it| drop(writer.apply(it)), drop);
+    watches.watch_managed_kind(CacheRequirement::Required, |_| (), move |it| drop(writer.apply(it)), drop);
     let indexes = ClusterIndexes { claims, users: watches.watch_users() };
     let stores = ObjectCaches {
         pods,
         claims: indexes.claims.store.clone(),
-        stateful_sets: watches.cache_managed_kind(CacheNeed::Required),
-        config_maps: watches.cache_managed_kind(CacheNeed::Required),
-        services: watches.cache_managed_kind(CacheNeed::Required),
-        budgets: watches.cache_managed_kind(CacheNeed::Required),
-        policies: watches.cache_managed_kind(CacheNeed::Optional),
+        stateful_sets: watches.cache_managed_kind(CacheRequirement::Required),
+        config_maps: watches.cache_managed_kind(CacheRequirement::Required),
+        services: watches.cache_managed_kind(CacheRequirement::Required),
+        budgets: watches.cache_managed_kind(CacheRequirement::Required),
+        policies: watches.cache_managed_kind(CacheRequirement::Optional),
         users: indexes.users.store.clone(),
         latest_backups: LatestBackupTracker::default(),
         changed: Arc::default(),
@@ -129,7 +129,7 @@ pub(super) fn watch_backups(
     let (pod_store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
     latest.set_pod_cache(pod_store.clone());
     let config = paged_watcher_config().labels(BACKUP_LABEL);
-    let pods = watches.events::<Pod>(config, CacheNeed::Required).filter_map(move |event| {
+    let pods = watches.events::<Pod>(config, CacheRequirement::Required).filter_map(move |event| {
         let event = event.modify(|pod| {
             pod.managed_fields_mut().clear();
             trim::trim_pod_spec(pod);
@@ -140,7 +140,7 @@ pub(super) fn watch_backups(
     let (store, mut writer) =
         IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
-    let backups = watches.custom_resource_events::<EtcdBackup>(CacheNeed::Optional).filter_map(
+    let backups = watches.custom_resource_events::<EtcdBackup>(CacheRequirement::Optional).filter_map(
         move |event| {
             latest.apply_event(&event);
             let event = event.modify(|backup| {
@@ -196,7 +196,7 @@ impl<'a> WatchBuilder<'a> {
         Self { client, options, queue, streams: Vec::new() }
     }
 
-    fn events<K>(&self, config: watcher::Config, need: CacheNeed) -> WatchEvents<K>
+    fn events<K>(&self, config: watcher::Config, need: CacheRequirement) -> WatchEvents<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
         K: Clone + DeserializeOwned + Debug + Send + 'static,
@@ -208,7 +208,7 @@ impl<'a> WatchBuilder<'a> {
     /// Watches one of the operator's own kinds. There is no label selector, because users create these objects.
     fn custom_resource_events<K: NamespacedResource + Send + 'static>(
         &self,
-        need: CacheNeed,
+        need: CacheRequirement,
     ) -> WatchEvents<K> {
         let events = self.events::<DeserializeGuard<K>>(paged_watcher_config(), need);
         let events = events.filter_map(|event| ready(skip_unparsable_object(event)));
@@ -219,10 +219,10 @@ impl<'a> WatchBuilder<'a> {
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
         let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
         let (mut triggers, policy) =
-            (ReconcileTriggers::for_edits(&self.queue), self.options.policy.clone());
+            (ReconcileTriggers::for_cluster_edits(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
         let events =
-            self.custom_resource_events::<EtcdCluster>(CacheNeed::Required).map(move |event| {
+            self.custom_resource_events::<EtcdCluster>(CacheRequirement::Required).map(move |event| {
                 let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
                 let before = writer.apply(&event);
                 let is_deleted = matches!(event, Event::Delete(_));
@@ -243,7 +243,7 @@ impl<'a> WatchBuilder<'a> {
         let (store, mut writer) = IndexedStore::with_writer(cluster_of_user);
         let mut triggers = ReconcileTriggers::new(&self.queue);
         let events =
-            self.custom_resource_events::<EtcdUser>(CacheNeed::Optional).map(move |event| {
+            self.custom_resource_events::<EtcdUser>(CacheRequirement::Optional).map(move |event| {
                 let event = event.modify(trim::fill_empty_cluster_ref);
                 writer.apply(&event);
                 triggers.on_event(&event, |user| {
@@ -267,7 +267,7 @@ impl<'a> WatchBuilder<'a> {
         let writer = versions.clone();
         // The API server's cache answers this list. Otherwise it would read and decrypt every Secret in etcd.
         let results =
-            watch_results(api, config.any_semantic(), CacheNeed::Shortcut, &self.options.metrics);
+            watch_events_and_errors(api, config.any_semantic(), CacheRequirement::Shortcut, &self.options.metrics);
         let events = results.map(move |result| match result {
             Ok(event) => {
                 writer.apply(&event);
@@ -289,7 +289,7 @@ impl<'a> WatchBuilder<'a> {
         let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
         let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events = watch_events(api, config, CacheNeed::Required, &self.options.metrics).map(
+        let events = watch_events(api, config, CacheRequirement::Required, &self.options.metrics).map(
             move |event| {
                 let event = event.modify(|it| {
                     it.metadata = kube::api::ObjectMeta {
@@ -310,7 +310,7 @@ impl<'a> WatchBuilder<'a> {
 
     fn cache_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        need: CacheNeed,
+        need: CacheRequirement,
     ) -> Store<CompressedObject<K>> {
         let (store, mut writer) = reflector::store();
         self.watch_managed_kind(need, |_| (), move |event| writer.apply_watcher_event(event), drop);
@@ -321,7 +321,7 @@ impl<'a> WatchBuilder<'a> {
     /// then each affected cluster to `on_change`.
     fn watch_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        need: CacheNeed,
+        need: CacheRequirement,
         trim: fn(&mut K),
         mut update_cache: impl FnMut(&Event<CompressedObject<K>>) + Send + 'static,
         on_change: impl Fn(ClusterKey) + Send + 'static,
@@ -335,7 +335,7 @@ impl<'a> WatchBuilder<'a> {
                 object.managed_fields_mut().clear();
                 trim(object);
             });
-            update_cache(&pack_watch_event(&packer, &event));
+            update_cache(&compress_watch_event(&packer, &event));
             triggers.on_event(&event, owning_cluster).into_iter().for_each(&on_change);
         });
         self.streams.push(events.boxed());
@@ -350,7 +350,7 @@ fn find_drill_cluster(cluster: &EtcdCluster, cached: &Store<EtcdCluster>) -> Opt
     cached.get(&drill).map(|it| cluster_key(&it))
 }
 
-fn pack_watch_event<K: NamespacedResource>(
+fn compress_watch_event<K: NamespacedResource>(
     packer: &ObjectCompressor,
     event: &Event<K>,
 ) -> Event<CompressedObject<K>> {

@@ -27,11 +27,11 @@ pub(super) type WatchEvents<K> = BoxStream<'static, Event<K>>;
 
 /// Extra delay before an optional watch is retried after the API server has denied it. kube resets its backoff at the start
 /// of every list, so a denied list would otherwise be repeated each second.
-const DENIED_RETRY_DELAY: Duration = Duration::from_secs(30);
+const DENIED_WATCH_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Whether the operator can work without a cache.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CacheNeed {
+pub(super) enum CacheRequirement {
     Required,
     /// The operator stays ready if the watch is unavailable, as with the RBAC role or CRDs of an earlier release.
     Optional,
@@ -44,40 +44,40 @@ pub(super) enum CacheNeed {
 pub(super) fn watch_events<K>(
     api: Api<K>,
     config: watcher::Config,
-    need: CacheNeed,
+    need: CacheRequirement,
     metrics: &Metrics,
 ) -> WatchEvents<K>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    watch_results(api, config, need, metrics).filter_map(|event| ready(event.ok())).boxed()
+    watch_events_and_errors(api, config, need, metrics).filter_map(|event| ready(event.ok())).boxed()
 }
 
 /// Like [`watch_events`], but also yields the errors.
-pub(super) fn watch_results<K>(
+pub(super) fn watch_events_and_errors<K>(
     api: Api<K>,
     config: watcher::Config,
-    need: CacheNeed,
+    need: CacheRequirement,
     metrics: &Metrics,
 ) -> BoxStream<'static, watcher::Result<Event<K>>>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    let (sync, mut is_logged) = (metrics.add_cache(K::plural(&()).into_owned()), false);
-    let mut is_excused = need == CacheNeed::Shortcut;
+    let (sync, mut is_logged) = (metrics.register_watch_cache(K::plural(&()).into_owned()), false);
+    let mut is_excused = need == CacheRequirement::Shortcut;
     sync.set_pending(!is_excused);
     let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
     let events = events.inspect(move |event| match event {
         Ok(Event::Init) => sync.set_pending(!is_excused),
         Ok(Event::InitDone) => {
             sync.set_pending(false);
-            (is_excused, is_logged) = (need == CacheNeed::Shortcut, false);
+            (is_excused, is_logged) = (need == CacheRequirement::Shortcut, false);
         }
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
             let is_unavailable = matches!(status_code(failed), Some(403 | 404));
             is_excused =
-                need == CacheNeed::Shortcut || need == CacheNeed::Optional && is_unavailable;
+                need == CacheRequirement::Shortcut || need == CacheRequirement::Optional && is_unavailable;
             sync.set_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };
@@ -91,8 +91,8 @@ where
         Err(error) => debug!(%error, "watch failed, retrying"),
     });
     let pace = move |event: watcher::Result<Event<K>>| {
-        let is_denied = need != CacheNeed::Required && event.as_ref().is_err_and(is_denied);
-        let pause = is_denied.then(|| sleep(DENIED_RETRY_DELAY));
+        let is_denied = need != CacheRequirement::Required && event.as_ref().is_err_and(is_denied);
+        let pause = is_denied.then(|| sleep(DENIED_WATCH_RETRY_DELAY));
         let pause = OptionFuture::from(pause).into_stream().filter_map(|_| ready(None));
         stream::once(ready(event)).chain(pause)
     };

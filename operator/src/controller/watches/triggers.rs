@@ -30,7 +30,7 @@ impl ReconcileTriggers {
     }
 
     /// Returns the triggers for the watch of the EtcdClusters themselves.
-    pub(super) fn for_edits(queue: &WorkQueue) -> Self {
+    pub(super) fn for_cluster_edits(queue: &WorkQueue) -> Self {
         Self { priority: Priority::Edit, ..Self::new(queue) }
     }
 

@@ -107,14 +107,14 @@ impl Executor<'_> {
     }
 }
 
-/// Builds the EtcdCluster for a restore test: a single-member copy of `of` that bootstraps from `backup`.
+/// Builds the EtcdCluster for a restore test: a single-member copy of `original` that bootstraps from `backup`.
 fn build_drill_cluster(
-    of: &EtcdCluster,
+    original: &EtcdCluster,
     desired: &Desired,
     observed: &Observed,
     backup: &EtcdBackup,
 ) -> EtcdCluster {
-    let mut spec = of.spec.clone();
+    let mut spec = original.spec.clone();
     spec.size = 1;
     // Use the version in effect, because the one in the spec may have been rejected.
     let (version, image) = match backup_version_if_too_new(backup, desired.version) {
@@ -154,16 +154,16 @@ fn build_drill_cluster(
     let mut drill = EtcdCluster::new(&desired.identity.drill_cluster_name(), spec);
     drill.metadata = ObjectMeta {
         annotations: Some([(DRILL_ANNOTATION.to_owned(), backup)].into()),
-        owner_references: of.controller_owner_ref(&()).map(|it| vec![it]),
+        owner_references: original.controller_owner_ref(&()).map(|it| vec![it]),
         ..drill.metadata
     };
     drill
 }
 
-/// Returns the etcd version that wrote `backup` if `than` is too old to restore it, as after a downgrade.
-fn backup_version_if_too_new(backup: &EtcdBackup, than: EtcdVersion) -> Option<EtcdVersion> {
+/// Returns the etcd version that wrote `backup` if `cluster_version` is too old to restore it, as after a downgrade.
+fn backup_version_if_too_new(backup: &EtcdBackup, cluster_version: EtcdVersion) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
-    than.check_can_restore(made).err().map(|it| it.made)
+    cluster_version.check_can_restore(made).err().map(|it| it.made)
 }
 
 /// Removes the user's labels, so that the user's Services, PodDisruptionBudgets and NetworkPolicies do not select the

@@ -108,15 +108,15 @@ impl Executor<'_> {
     }
 }
 
-/// Compacts the member's history up to `compacted`, the backup's compact revision, then hashes the keys at `revision`.
-/// The hash covers all uncompacted history, so it matches the backup's hash only after the compaction. Do not hash
-/// before compacting: etcd would cache that wrong hash.
+/// Compacts the member's history up to the backup's `compact_revision`, then hashes the keys at `revision`. The hash
+/// covers all uncompacted history, so it matches the backup's hash only after the compaction. Do not hash before
+/// compacting: etcd would cache that wrong hash.
 async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,
-    compacted: Option<i64>,
+    compact_revision: Option<i64>,
 ) -> Result<KvHash, EtcdCallError> {
-    if let Some(to) = compacted.filter(|it| *it > 0) {
+    if let Some(to) = compact_revision.filter(|it| *it > 0) {
         member.compact(to).await?;
     }
     member.hash(revision).await

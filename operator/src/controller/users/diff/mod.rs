@@ -78,15 +78,15 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
     if all.is_empty() { "has no permissions".to_owned() } else { format!("may {}", all.join(", ")) }
 }
 
-/// Returns warnings for the EtcdUser's status. `runs` is the etcd version that a member runs, if known.
+/// Returns warnings for the EtcdUser's status. `version` is the etcd version that a member runs, if known.
 #[must_use]
-pub fn user_warnings(spec: &EtcdUserSpec, runs: Option<EtcdVersion>) -> Vec<String> {
+pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<String> {
     let mut all = Vec::new();
     let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
-    let runs = runs.filter(|_| reads);
-    if let Some((runs, better)) = runs.and_then(|it| Some((it, it.watch_auth_fix_version()?))) {
+    let version = version.filter(|_| reads);
+    if let Some((version, better)) = version.and_then(|it| Some((it, it.watch_auth_fix_version()?))) {
         all.push(format!(
-            "a bug in etcd {runs} lets this user watch keys beyond the end of its permitted range: \
+            "a bug in etcd {version} lets this user watch keys beyond the end of its permitted range: \
              set spec.version of the EtcdCluster to {better} or later"
         ));
     }
