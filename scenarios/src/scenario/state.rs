@@ -180,9 +180,9 @@ impl ScenarioState {
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let why = "this line needs a restore target that the continuous backup has archived: add \
-             `record a restore target` and `expect the restore target is archived within 5m` \
-             first";
+        let why = "this line needs a point in time to restore to, which continuous backup must \
+            have archived: add `record a restore target` and `expect the restore target is \
+            archived within 5m` first";
         require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
@@ -229,12 +229,13 @@ impl ScenarioState {
                 self.require_traffic_and_members()
             }
             SameData => {
-                let why = "there are no members to compare while the cluster is at size 0";
+                let why = "this line compares the members' data, but the cluster has size 0 here";
                 require_or_error(self.require_cluster()? > 0, why)
             }
             OwnUntouched => require_or_error(
                 !self.own.is_empty(),
-                "the user owns no objects at this point: add `a ConfigMap named NAME exists` first",
+                "the user owns no objects for this line to check: add `a ConfigMap named NAME \
+                 exists` first",
             ),
             NoViolation => Ok(()),
         }
@@ -258,8 +259,8 @@ impl ScenarioState {
             }
             MomentStored { .. } => {
                 self.require_cluster()?;
-                let why = "no restore target was recorded before this point: add `record a restore \
-                           target` first";
+                let why = "no earlier line records a point in time to restore to: add `record a \
+                    restore target` first";
                 require_or_error(self.moment >= Some(RestoreTargetStage::Noted), why)?;
                 self.moment = Some(RestoreTargetStage::Stored);
                 Ok(())
@@ -307,6 +308,7 @@ impl ScenarioState {
     fn require_traffic_and_members(&self) -> Result<(), String> {
         self.require_traffic()?;
         let has_members = self.require_cluster()? > 0 || self.elsewhere > Some(0);
-        require_or_error(has_members, "nothing can be read while the cluster is at size 0")
+        let why = "this line needs members that serve clients, but the cluster has size 0 here";
+        require_or_error(has_members, why)
     }
 }

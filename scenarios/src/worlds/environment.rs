@@ -49,7 +49,8 @@ pub(super) fn check_real_time_support(
         _ => false,
     };
     let Some(setting) = environment.settings().find(is_unsupported) else { return Ok(()) };
-    Err(WorldSetupError(format!("--world {world} does not support `{setting}`")))
+    let why = format!("--world {world} does not support the scenario line `{setting}`");
+    Err(WorldSetupError(why))
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -82,6 +83,9 @@ mod tests {
         let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
         assert!(check_real_time_support("process", &environment, true).is_ok());
         let error = check_real_time_support("serve", &environment, false).expect_err("a refusal");
-        assert_eq!(error.0, "--world serve does not support `two operators share a Lease`");
+        assert_eq!(
+            error.0,
+            "--world serve does not support the scenario line `two operators share a Lease`"
+        );
     }
 }

@@ -105,13 +105,14 @@ impl ThirdPartyOperator {
                 Some(served) if served.plural != kind.plural => {
                     let plural = &served.plural;
                     return Err(format!(
-                        "the field `cluster` in the adapter file needs `plural: {plural}`"
+                        "the adapter file and the CRD use different plural names for the \
+                         resource. Set `plural: {plural}` under `cluster` in the adapter file"
                     ));
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => format!(
-                    "the operator has not requested any {} from the API server. Check that it \
-                     uses $KUBECONFIG",
+                    "the operator has not requested any {} from the API server. Check that the \
+                     operator uses $KUBECONFIG",
                     kind.plural
                 ),
             };
@@ -120,7 +121,7 @@ impl ThirdPartyOperator {
             }
             if started.elapsed() > STARTUP_TIMEOUT {
                 let seconds = STARTUP_TIMEOUT.as_secs();
-                return Err(format!("`{command}` started, but after {seconds} s {missing}"));
+                return Err(format!("`{command}` started, but after {seconds} s, {missing}"));
             }
             sleep(STARTUP_POLL_INTERVAL).await;
         }
@@ -141,8 +142,8 @@ fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetup
         return Ok(());
     }
     Err(WorldSetupError(format!(
-        "the adapter's field `cluster` names kind {expected}, but its field `install` defines \
-         only {}",
+        "the adapter file installs no CRD for {expected}, the kind in its `cluster` field. The \
+         field `install` defines only {}",
         kinds.join(", ")
     )))
 }

@@ -18,8 +18,8 @@ static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     let announced = AwaitedClusterState::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
         places: &[FileSection::Step],
-        meaning: "injects the fault as soon as the cluster is seen in this state; the step continues \
-             without waiting",
+        meaning: "injects the fault as soon as the cluster is seen in this state. The next line \
+            of the scenario runs without waiting for the fault",
         make: StatementBuilder::When(*situation),
     });
     announced.collect()

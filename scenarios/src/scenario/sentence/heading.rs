@@ -41,14 +41,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "known to fail : <title>",
-        "marks the scenario as expected to fail; the text says where the bug is tracked. A \
-         failure is then tolerated, and an unexpected pass counts as an error",
+        "marks the scenario as expected to fail, so a failure is tolerated and a pass is an \
+         error. TITLE says where the bug is tracked",
         |values| only_text_argument(values).map(Statement::Known),
     ),
     header_line_without_args(
         "unscripted",
         "allows actions in any order, and skips those that are impossible. The run fails if the \
-         operator rejects a valid spec, or if writes are lost without the user's request",
+         operator rejects a valid spec, or if writes are lost that the user did not ask to discard",
         Statement::Unscripted,
     ),
     header_line_without_args(
@@ -79,12 +79,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         kubernetes_setup::MESH_SENTENCE,
-        "adds a sidecar that never exits, like the Istio and Linkerd proxies",
+        "injects a sidecar container into new pods. Like an Istio or Linkerd proxy, the sidecar \
+         never exits by itself",
         Statement::Mesh,
     ),
     header_line_without_args(
         kubernetes_setup::OWNED_PODS_ONLY_SENTENCE,
-        "rejects pods without an ownerReference, as Kyverno can; StatefulSet pods are admitted",
+        "adds a Kyverno-style admission policy that rejects pods without an ownerReference. \
+         StatefulSet pods have one, so they are admitted",
         Statement::OwnedPodsOnly,
     ),
     header_line_with_args(
@@ -121,8 +123,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
-        "sets the time to upload or download a snapshot; a backup's manifest or log file takes \
-         1% of this time",
+        "sets how long a snapshot takes to upload or download. Transferring a backup's manifest \
+         or log file takes 1% as long",
         |values| duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(

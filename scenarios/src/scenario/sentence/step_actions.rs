@@ -34,13 +34,13 @@ static SENTENCES: &[Sentence] = &[
     Sentence::new(
         "in <duration> : <fault>",
         &[FileSection::Step],
-        "injects the fault after the delay; the step continues meanwhile",
+        "injects the fault after the delay, while the scenario continues",
         StatementBuilder::Action(parse_delayed_fault),
     ),
     Sentence::new(
         "every <duration> : <fault>",
         &[FileSection::Step],
-        "injects the fault at this interval until `heal everything`; the step continues meanwhile",
+        "injects the fault at this interval until `heal everything`, while the scenario continues",
         StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(

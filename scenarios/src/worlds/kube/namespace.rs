@@ -69,8 +69,8 @@ impl RunNamespace {
             Err(kube::Error::Api(status)) if status.code == 404 => return Ok(()),
             Err(error) => format_error_chain(&error),
             Ok(_) => format!(
-                "a cluster named `{cluster}` already exists; choose another --namespace, or \
-                 omit it to use a temporary one"
+                "an etcd cluster named `{cluster}` already exists there. Choose another \
+                 namespace, or omit --namespace to use a temporary one"
             ),
         };
         Err(WorldSetupError(format!("failed to run in namespace {}: {why}", self.name)))

@@ -30,13 +30,14 @@ pub(crate) async fn check_scenario_requirements(
 ) -> Result<(), WorldSetupError> {
     if let Some(what) = add_on_sentences(setup.installed).first() {
         return Err(WorldSetupError(format!(
-            "--world kube does not support `{what}`, because it installs no add-ons in a real \
-             cluster; use --world sim"
+            "--world kube does not support the scenario line `{what}`, which would require \
+             installing an add-on in the real cluster. Remove that line, or use --world sim"
         )));
     }
     if let Some(setting) = setup.environment.settings().next() {
         return Err(WorldSetupError(format!(
-            "--world kube does not support `{setting}`; remove that line, or use --world sim"
+            "--world kube does not support the scenario line `{setting}`. Remove that line, or \
+             use --world sim"
         )));
     }
     let places = setup.places;
@@ -50,7 +51,7 @@ pub(crate) async fn check_scenario_requirements(
     match first_unmet_requirement(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(WorldSetupError(format!(
-            "the scenario needs `{what}`, which this Kubernetes cluster does not provide; use \
+            "this Kubernetes cluster is not set up as the scenario line `{what}` requires. Use \
              another cluster, or --world sim"
         ))),
     }

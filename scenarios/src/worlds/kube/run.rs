@@ -182,8 +182,9 @@ fn describe_sampling_results(world: &KubeWorld) -> String {
         None => "no pod was reached",
     };
     format!(
-        "read the EtcdCluster status {} times ({} unanswered). Its READY count exceeded the \
-         number of running pods for at most {} ms; {mode}",
+        "read the EtcdCluster status {} times ({} other reads failed). The longest period in \
+         which status.readyReplicas exceeded the number of running pods was {} ms. During the \
+         run, {mode}",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

@@ -180,7 +180,7 @@ impl World for KubeWorld {
 
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
-        interceptor.ok_or_else(|| unsupported_error(" (supported with --operator in-process)"))
+        interceptor.ok_or_else(|| unsupported_error(" (this needs --operator in-process)"))
     }
 
     async fn kill_operator(&self) -> WorldResult {

@@ -237,7 +237,9 @@ impl ExternalOperator for OperatorProgram {
     fn run_beside(&self, it: &ActiveFault, another_build: bool) -> WorldResult {
         let mut commands = self.supervisor.commands.clone();
         if another_build {
-            let missing = || unsupported_error(" (pass the other build with --beside COMMAND)");
+            let missing = || {
+                unsupported_error(" (this needs a second operator build: pass --beside COMMAND)")
+            };
             commands.operator = commands.another_build.take().ok_or_else(missing)?;
         }
         let other = Self::start(&self.supervisor.world, commands, None);

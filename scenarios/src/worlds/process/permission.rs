@@ -16,8 +16,8 @@ pub enum SandboxError {
     },
     /// The process already has other threads.
     #[error(
-        "failed to create namespaces: this process already has threads. This is a bug in the \
-         program, which must enter the sandbox at the start of `main`"
+        "failed to create namespaces: this process already has more than one thread. This is a \
+         bug in the program, which must enter the sandbox at the start of `main`"
     )]
     TooLate,
     /// The command could not be re-executed inside the namespaces.
@@ -66,9 +66,10 @@ fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
             let _ = write!(text, "\n  {name} is {blocking}; run: sudo sysctl -w {name}={allowing}");
         }
     }
-    text.push_str("\n  or run this command as root");
-    if !found {
-        text.push_str("; in a container, start the container with --privileged");
+    if found {
+        text.push_str("\n  or run this command as root");
+    } else {
+        text.push_str("\n  run this command as root. If you use a container, start it with --privileged");
     }
     text
 }

@@ -50,7 +50,8 @@ async fn find_deployment_pod_selector(
     let found = found.map_err(|error| failed(format_error_chain(&error)))?.items;
     let [Deployment { metadata, spec: Some(spec), .. }] = &found[..] else {
         return Err(failed(format!(
-            "{} Deployments match; the adapter's `deployed` selector must match exactly one",
+            "{} Deployments match. Set `deployed` in the --adapter file to a selector that \
+             matches exactly one",
             found.len()
         )));
     };
@@ -67,8 +68,8 @@ impl DeployedOperator {
     ) -> Result<Self, WorldSetupError> {
         let Some(label) = adapter.map_or(Some(OPERATOR_POD_LABEL), |it| it.deployed.as_deref())
         else {
-            let why = "on a real cluster, the adapter must set `deployed` to the labels of the \
-                       operator's Deployment";
+            let why = "the --adapter file has no `deployed` field, which --world kube needs to \
+                find the operator. Set the field to a label selector for the operator's Deployment";
             return Err(WorldSetupError(why.to_owned()));
         };
         let (api, selector) = match adapter {

@@ -120,7 +120,7 @@ impl InProcessOperatorState {
         let weak = Arc::downgrade(operator);
         runtime.spawn(async move {
             let end = match running.await {
-                Ok(Ok(())) => "the operator exited early without an error".to_owned(),
+                Ok(Ok(())) => "its main task returned without an error".to_owned(),
                 Ok(Err(why)) => why,
                 Err(panic) => panic.to_string(),
             };

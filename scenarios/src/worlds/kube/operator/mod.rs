@@ -169,7 +169,8 @@ async fn check_crd_installed(
         .map_or(" Deploy it with `kind-config/deploy`, or pass --operator in-process", |_| "");
     listed.map(drop).map_err(|error| {
         WorldSetupError(format!(
-            "failed to list EtcdClusters in {namespace}: {}\n  is the operator deployed?{how}",
+            "failed to list EtcdClusters in namespace {namespace}: {}\n  Is the operator \
+             deployed?{how}",
             format_error_chain(&error)
         ))
     })
