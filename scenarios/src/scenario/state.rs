@@ -17,9 +17,9 @@ pub(super) fn require_or_error(condition: bool, why: &str) -> Result<(), String>
 pub enum RestoreTargetStage {
     /// Continuous backup is enabled, but no restore target has been recorded yet.
     Followed,
-    /// The cluster's keys were recorded as the restore target.
+    /// The scenario has chosen the point in time to restore to, and has recorded the cluster's keys at that time.
     Noted,
-    /// The cluster's status has confirmed that the recorded restore target is in the backup store.
+    /// The cluster's status shows that continuous backup has archived all writes up to the chosen point in time.
     Stored,
 }
 
@@ -241,7 +241,7 @@ impl ScenarioState {
         }
     }
 
-    /// Checks that the backup, drill or restore that `expectation` refers to was requested earlier.
+    /// Checks that an earlier scenario line requested the backup, restore or restore test that `expectation` is about.
     fn validate_backup_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         use Expectation::*;
         match expectation {

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::report::run::RunRequest;
 
-/// The namespace of the leader election Lease. In the scenario's namespace, the Lease would be reported as a leak.
+/// The leader election Lease's namespace. It differs from the scenario's, where the Lease would be reported as leaked.
 pub(super) const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 

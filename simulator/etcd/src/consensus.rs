@@ -89,7 +89,7 @@ impl RaftNode {
         consensus
     }
 
-    /// Call after creating a new log: makes [`Self::written_commit_index`] return the log's initial commit index.
+    /// Records that the initial commit index of a newly created Raft log has been written to disk.
     pub(super) fn mark_log_created(&mut self) {
         self.written_commit = self.commit_index();
     }

@@ -104,7 +104,7 @@ fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
     rows
 }
 
-/// Decodes a database file into its state and the revision at which the caller must still compact that state.
+/// Decodes a database file. Also returns the revision of its scheduled compaction, which the caller must carry out.
 pub(super) fn decode_database(file: &[u8]) -> Result<(ReplicatedStateDump, i64), DecodeStateError> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");

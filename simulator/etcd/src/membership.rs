@@ -13,7 +13,6 @@ use super::failure::Failure;
 pub(super) enum Change {
     Add(PbMember),
     Promote(u64),
-    /// Removes a member permanently.
     Remove(u64),
 }
 
@@ -146,20 +145,20 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether enough voters have started to form a quorum after one is added. Always true for a lone started voter.
+    /// Whether the started voters would still be a quorum with one more voter. A single-member cluster may always grow.
     pub(super) fn can_add_voter(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
 
-    /// Whether enough voters have started to form a quorum without voter `id`. A voter that is now down still counts.
+    /// Whether the started voters would still be a quorum after removing `id`. A voter that has ever run is "started".
     pub(super) fn can_remove_voter(&self, id: u64) -> bool {
         let (voters, started) = self.count_voters(Some(id));
         started >= quorum(voters)
     }
 
-    /// Whether enough voters have started to form a quorum after a learner is promoted. The learner counts as started.
+    /// Whether the voters that have ever started, plus the promoted learner, would be a quorum of the enlarged cluster.
     pub(super) fn can_promote_learner(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         started + 1 >= quorum(voters + 1)

@@ -44,9 +44,9 @@ pub(super) struct ReplicatedState {
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// Whether the cluster version has been lowered since the last snapshot. Set whenever the log entry that lowers the
-    /// version is applied, even in a replay (`ClusterVersionSet` in etcd's `apply.go`). The flag makes the member take
-    /// a snapshot, so that the older release need not replay log entries that it would treat differently.
+    /// Whether a downgrade has lowered the cluster version since the last snapshot. If so, the member takes a snapshot,
+    /// so that the older etcd release never replays log entries that it would treat differently. Replaying the log also
+    /// sets this flag (`ClusterVersionSet` in etcd's `apply.go`).
     pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,

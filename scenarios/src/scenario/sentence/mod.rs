@@ -21,7 +21,7 @@ pub use crate::compat::scenario_sentence::*;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FileSection {
-    /// Before the first step.
+    /// The part of a scenario file before its first `step` line, which declares the cluster and its environment.
     #[default]
     Heading,
     Step,
@@ -78,7 +78,7 @@ pub(super) enum StatementBuilder {
     Action(fn(&[SlotValue]) -> Option<Action>),
     User(&'static actions::ActionDefinition),
     Expectation(fn(&[SlotValue]) -> Option<Expectation>),
-    /// Builds a fault by copying this one and setting its target, duration and other arguments from the line.
+    /// A template for a fault. The scenario line supplies the target, the duration and any other arguments.
     Fault(Fault),
     /// Builds the statement for a `when <situation> : <fault>` line. The fault starts once this situation is observed.
     When(chaos::targeting::AwaitedClusterState),
@@ -124,7 +124,7 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
     StatementBuilder::Always(Statement::Finally),
 );
 
-/// The older wordings that still parse. Each entry is the current pattern and the `Sentence` for its older wording.
+/// Older wordings of scenario lines that still parse, as pairs of (current pattern, older sentence).
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
     let sentences = aliases().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;

@@ -211,8 +211,8 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
     addresses.filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port))).collect()
 }
 
-/// Detects whether this machine can reach pod IPs directly, by connecting to `pod`. A reply from etcd or a refused
-/// connection both mean yes. An accepted connection alone proves nothing, because some gateways accept them all.
+/// Detects whether this machine can reach pod IPs directly, by connecting to `pod`. Only a reply from etcd or a refused
+/// connection proves that it can. A completed TCP handshake does not, because some gateways accept every connection.
 async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
         Ok(Ok(_)) if is_etcd_responding(pod).await || serves_metrics(pod).await => {

@@ -59,7 +59,7 @@ pub(crate) struct KubeWorld {
 }
 
 impl KubeWorld {
-    /// Starts the fault `it` by running the shell command `begin`. The command `end` is run when the fault ends.
+    /// Runs the shell command that starts a fault, and registers a second command to undo the fault when it ends.
     async fn run_fault_command_with_undo(
         &self,
         it: &ActiveFault,

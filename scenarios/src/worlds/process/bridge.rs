@@ -30,7 +30,8 @@ impl SimNetworkBridge {
         Self { net: Arc::clone(world.net()), names: world.resolver().clone() }
     }
 
-    /// Creates a network namespace whose connections come from the simulated `host`, until `host` is killed.
+    /// Creates a network namespace for a real process. In the simulated network, connections from that process appear
+    /// to come from `host`. Forwarding stops when `host` is killed.
     pub(super) fn create_network_namespace(
         &self,
         host: HostId,

@@ -54,8 +54,8 @@ impl Busybox {
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
-    /// Writes the container's root filesystem under `root`. The busybox executable is mounted at `ETCD_PATH`, where
-    /// other containers have etcd. So each busybox command, such as `sh`, is a symlink to `ETCD_PATH`.
+    /// Writes the container's root filesystem under `root`. It reuses the etcd image's layout, with busybox mounted in
+    /// place of etcd. Commands such as `/bin/sh` are therefore symlinks to `ETCD_PATH`.
     fn write_root_filesystem(&self, root: &Path, program: &ContainerLaunchSpec) -> io::Result<()> {
         image::write_image_files(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;

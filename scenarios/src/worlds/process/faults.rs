@@ -40,7 +40,7 @@ impl ProcessRuntime {
 }
 
 impl ProcessFaultInjector {
-    /// `kill -9` on every process of the pod.
+    /// Sends `SIGKILL` to every process of the pod.
     pub fn kill(&self, namespace: &str, name: &str) -> Result<(), NoSuchPod> {
         self.signal_pod(namespace, name, Signal::SIGKILL)
     }

@@ -69,7 +69,7 @@ struct SupervisorState {
     process: Option<KillOnDrop>,
     is_paused: bool,
     was_killed: bool,
-    /// When the operator was last killed, and how many writes it had made. A later write shows that it is active again.
+    /// The time of the last kill, and the operator's write count then. A higher count means the operator has resumed.
     last_kill: Option<(Instant, u64)>,
     crash: Option<String>,
 }

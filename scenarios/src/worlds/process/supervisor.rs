@@ -159,8 +159,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
     command.env(SUPERVISOR_PID_ENV, std::process::id().to_string()).spawn()
 }
 
-/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. If the
-/// supervisor had `forwarded` a signal to the process, uses that signal's number, even if `SIGKILL` came afterwards.
+/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. A signal
+/// that the supervisor forwarded, such as `SIGTERM`, is reported in place of any `SIGKILL` that followed it.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

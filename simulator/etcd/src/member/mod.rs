@@ -229,8 +229,8 @@ impl Member {
 
     /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
     ///
-    /// Both gauges are stale from a restart until the member reaches a quorum. The committed gauge is then 0. The
-    /// applied gauge is the commit index that the log held at startup, even if the database contains later entries.
+    /// After a restart, both are stale until the member reaches a quorum. Until then, the first is 0, and the second is
+    /// the commit index that the log held at startup, even if the database contains later entries.
     pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)

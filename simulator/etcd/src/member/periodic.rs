@@ -39,7 +39,8 @@ impl Member {
         self.advance(now);
     }
 
-    /// Advances the election timer to `keep_ticks` before it expires. etcd does so at startup to get a leader sooner.
+    /// Fast-forwards the election timer until `keep_ticks` ticks remain, as etcd does at startup to elect a leader
+    /// soon.
     pub(crate) fn advance_election_timer(&mut self, keep_ticks: usize) {
         self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }

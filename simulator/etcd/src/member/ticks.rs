@@ -27,7 +27,7 @@ const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 pub(super) struct TickSchedule {
     heartbeat: Duration,
     last: Duration,
-    /// Raft ticks until the member's next planned wake-up. If more ticks have elapsed, the process was paused.
+    /// Ticks left until the member is due to wake up. Any ticks beyond these were missed while the process was frozen.
     planned: u64,
     count: u64,
     /// When the cluster was last unsettled: a peer connected or disconnected, or a non-routine Raft message was seen.
@@ -166,7 +166,8 @@ impl Member {
         }
     }
 
-    /// Whether Raft gets the tick at time `at`. Some ticks are dropped, so that skipped heartbeats cause no election.
+    /// Whether to advance Raft's clock for the tick scheduled at `at`. While the simulator skips heartbeats to save
+    /// work, it also withholds ticks, because followers would otherwise time out and start an election.
     pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
         (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
@@ -239,8 +240,8 @@ fn is_heartbeat_without_read(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is normal traffic in a healthy cluster: a heartbeat, read or write. To save simulation work, the
-/// leader of a healthy cluster skips heartbeats. Normal traffic does not stop that, since it waits for no heartbeat.
+/// Whether `message` is a heartbeat, a read or a write. None of these waits for a periodic heartbeat, so while a
+/// cluster sends nothing else, the simulator can save work by skipping some of the leader's heartbeats.
 fn is_routine_traffic(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {

@@ -28,8 +28,8 @@ use crate::{
     version::Version,
 };
 
-/// How long this member waits for a peer to open the connection on which the peer receives this member's Raft messages.
-/// After this time, this member opens a connection itself.
+/// How long to wait for a peer to dial this member. Raft messages normally travel on a connection that their receiver
+/// opens. After this timeout, the sender opens one instead.
 const WAIT_FOR_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a connection may stay silent before TCP keepalive closes it: 30 s until the first probe, then nine probes
@@ -171,9 +171,9 @@ async fn receive_messages(
     }
 }
 
-/// Waits until it is time to replace a connection on which a peer has gone silent. The wait ends when TCP keepalive
-/// would time out, or earlier if the peer dials this member, as it does after a restart. Real etcd does not redial
-/// early. There, the restarted peer sends its messages over a fallback connection (the "pipeline") until the timeout.
+/// Waits until a silent peer connection should be redialled: TCP keepalive times out, or the peer dials this member, as
+/// after a restart. Only the simulator redials in the second case. Real etcd waits for the timeout, and meanwhile gets
+/// the restarted peer's messages over a fallback connection (the "pipeline").
 async fn wait_until_stream_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait.

@@ -75,7 +75,7 @@ impl GrpcApi {
         self.with_auth_state(|auth| auth.check_authenticated(&caller))
     }
 
-    /// Converts an error in `checked` to a gRPC status. Some etcd releases give Maintenance auth errors code `Unknown`.
+    /// Converts a Maintenance call's failed auth check to a gRPC status. Some etcd releases use the code `Unknown`.
     pub(super) fn to_maintenance_status(&self, checked: Result<(), Failure>) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;

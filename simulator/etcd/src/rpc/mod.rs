@@ -79,9 +79,8 @@ impl GrpcApi {
         }
     }
 
-    /// Runs the first steps of a gRPC call that learners may not serve. Records the call in the call counts, and
-    /// returns the caller's credentials. Fails on a learner. Also fails if the client set `require-leader` and this
-    /// member knows no leader.
+    /// Begins a gRPC call that only voters serve: counts the call, and returns the caller's credentials. Fails on a
+    /// learner, or if the client set `require-leader` and this member knows no leader.
     fn begin_call<T>(
         &self,
         method: &'static str,
@@ -171,7 +170,7 @@ where
     response
 }
 
-/// Returns the internal error for an apply result that does not match its request, which indicates a simulator bug.
+/// Returns the error for a simulator bug: applying a request produced the response of a different request type.
 fn result_mismatch_error() -> Status {
     Status::internal(
         "simulator bug: the result of an applied command does not match the request type",

@@ -35,9 +35,8 @@ impl Store {
         Row { key: key.to_bytes(), value: value.into() }
     }
 
-    /// Computes etcd's `HashKV`: a hash of all key versions up to `revision`. A version at or below the compact
-    /// revision is included only if it is still its key's current version at `revision`. Exception: if no key exists at
-    /// `revision`, no version is left out.
+    /// Computes etcd's `HashKV`: a hash of the key versions up to `revision`. Skips obsolete versions (overwritten or
+    /// deleted by `revision`) that are at or below the compact revision. If no key exists at `revision`, skips nothing.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
         let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;

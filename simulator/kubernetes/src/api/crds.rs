@@ -20,7 +20,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// The delay of requests that create a custom resource while its CRD is new. A CRD is new for the same duration.
+/// For this long after a CRD is established, each request to create one of its objects is delayed by this duration.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.

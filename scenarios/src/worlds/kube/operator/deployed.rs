@@ -160,8 +160,8 @@ impl DeployedOperator {
     }
 }
 
-/// Returns the replica count to set on the Deployment `key`. If `up` is false, saves the `current` count in the map
-/// `original` and returns 0. If `up` is true, returns the count that was saved earlier.
+/// Returns the replica count to set on a Deployment. When scaling down, saves the current count in `original` and
+/// returns 0. When scaling up, returns the saved count.
 fn save_or_restore_replicas(
     original: &mut BTreeMap<String, i32>,
     key: String,

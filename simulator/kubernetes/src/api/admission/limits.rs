@@ -64,7 +64,7 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     }
 }
 
-/// Adds default requests or limits to `given` for resources that it lacks. Returns those resources' names.
+/// Fills gaps in a container's requests or limits from `defaults`. Returns the added resource names, such as `cpu`.
 fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
     let missing = |name: &&String| given.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();

@@ -32,7 +32,7 @@ use crate::{
 /// Interval between checks for remaining objects of a terminating CRD.
 const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-/// How far [`ApiServer::install_crd`] backdates a CRD, to avoid the delay on creating objects of a new CRD.
+/// How far [`ApiServer::install_crd`] backdates a CRD. The API server delays create requests while a CRD is new.
 const INSTALLED_CRD_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {

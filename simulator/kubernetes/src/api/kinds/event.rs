@@ -118,7 +118,7 @@ fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
     }
 }
 
-/// Adds the fields of `shown` that `event` lacks, to mimic Go, which serializes some fields even when empty.
+/// Fills in the fields that `event` lacks, because a real API server serializes some fields even when they are empty.
 fn add_missing_fields(event: &mut Value, shown: &Value) {
     let event = ensure_object(event);
     for (name, value) in shown.as_object().into_iter().flatten() {

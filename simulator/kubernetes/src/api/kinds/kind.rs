@@ -44,7 +44,7 @@ pub(crate) struct Kind {
     /// Whether a cluster-scoped kind supports `deletecollection`. Namespaced kinds always do.
     pub delete_collection: bool,
     pub undeletable: &'static [&'static str],
-    /// Set if a delete without a `propagationPolicy` orphans the dependents. The client then gets this warning.
+    /// The warning for a delete without a `propagationPolicy`. Set only for kinds that orphan dependents by default.
     pub orphan_warning: Option<&'static str>,
     pub deprecation: Option<&'static str>,
     /// The prefix of this kind's keys in a real API server's etcd. Empty if the prefix is just the plural name.

@@ -103,7 +103,7 @@ pub(super) fn prepare_for_create(r: &Resource, object: &mut Value) {
     (r.rules.prepare_create)(object);
 }
 
-/// Restores from `live` the fields that a write to `subresource` must not change.
+/// Discards changes that a write to `subresource` may not make, by copying those fields from the stored object `live`.
 pub(super) fn prepare_for_update(
     r: &Resource,
     subresource: &str,
