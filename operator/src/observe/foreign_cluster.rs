@@ -5,7 +5,8 @@
 use super::{Membership, Observed, PodView};
 use crate::{cluster::identity::ClusterIdentity, etcd::MemberStatusResponse};
 
-const FREE_PORTS_HINT: &str = "with hostNetwork, choose nodes on which ports 2379 to 2381 are free";
+const FREE_PORTS_HINT: &str = "if the pods use hostNetwork, choose nodes on which ports 2379 to \
+     2381 are free";
 
 /// Checks whether the observed member list came from an unrelated etcd cluster that answers at a pod's address. If so,
 /// discards that cluster's status reports. Returns `true` if any were discarded: the caller must then reread the list.

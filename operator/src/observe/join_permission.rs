@@ -43,14 +43,14 @@ enum JoinDenied {
     )]
     Forbidden,
     #[error(
-        "the operator failed to check whether the target cluster belongs to another namespace, \
-         and will retry"
+        "the operator failed to check whether the target cluster belongs to another namespace, in \
+         which case its owner must approve the join. The check will be retried"
     )]
     Unchecked,
     #[error(
-        "the operator does not allow the endpoint {endpoint}. For a Service in this namespace, write \
-         SERVICE.{namespace}.svc. Otherwise ask the operator's administrator to add the host to \
-         --allowed-join-targets"
+        "the operator does not allow the endpoint {endpoint}. If it is a Service in this \
+         namespace, write its host as SERVICE.{namespace}.svc. Otherwise ask the operator's \
+         administrator to add the host to --allowed-join-targets"
     )]
     EndpointNotAllowed { endpoint: String, namespace: String },
     #[error(

@@ -82,9 +82,9 @@ impl OtherOperatorResources {
             ),
             Self::Volumes(claims) => format!(
                 "EtcdCluster {name} has PVCs created by another operator ({}), which are left \
-                 unchanged. To use them, start that operator again. To migrate, {way}. To ignore \
-                 them and start empty: `kubectl annotate etcdcluster {name} -n {namespace} \
-                 --overwrite {START_EMPTY_ANNOTATION}={}`",
+                 unchanged. To keep using them, start that operator again. To migrate, {way}. To \
+                 ignore the PVCs and start empty: `kubectl annotate etcdcluster {name} -n \
+                 {namespace} --overwrite {START_EMPTY_ANNOTATION}={}`",
                 claims.join(", "),
                 Self::claim_prefix(name)
             ),
@@ -223,8 +223,9 @@ fn describe_if_unowned<K: Resource<DynamicType = ()>>(
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
             "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
-             Its members may still be running unmanaged. An EtcdCluster with another name can join \
-             them (spec.bootstrap.join) or restore a snapshot (spec.bootstrap.restore)",
+             Its members may still be running unmanaged. To keep their data, use an EtcdCluster \
+             with another name to join them (spec.bootstrap.join) or to restore a snapshot \
+             (spec.bootstrap.restore)",
             identity.name
         ),
         (None, None) => "an unknown owner".to_owned(),

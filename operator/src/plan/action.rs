@@ -254,7 +254,8 @@ impl fmt::Display for RestartReason {
             }
             Self::Locked => "the member trusts only CAs whose private keys are lost",
             #[expect(deprecated)]
-            Self::SecondCluster => "its member was removed, and serves an empty cluster of its own",
+            Self::SecondCluster => "the member was removed, but its pod still serves a separate, \
+                 empty cluster",
         })
     }
 }
@@ -282,8 +283,8 @@ impl Action {
             DisarmAlarm { id } => {
                 write!(
                     f,
-                    "disarm the CORRUPT alarm of member {id:x}, which was removed or is not \
-                     corrupt"
+                    "disarm the CORRUPT alarm of member {id:x}, because that member was removed \
+                     or its data proved to be intact"
                 )
             }
             Defragment { .. } => write!(f, "defragment the database of member {member}"),
@@ -347,12 +348,13 @@ impl Action {
             }
             Self::UpdateImage { .. } => write!(
                 f,
-                "update the image of the pod of member {member} in place, because recreating \
-                 the pod would delete its volume"
+                "update the image of member {member} without recreating its pod, because its PVC \
+                 is terminating and would be deleted with the pod"
             ),
             Self::WakeKubelet { .. } => write!(
                 f,
-                "make the kubelet retry the pod of member {member}, now that its PVC is bound"
+                "make the kubelet retry starting the pod of member {member}, now that its PVC is \
+                 bound"
             ),
             Self::GrowVolume { size, .. } => {
                 write!(f, "grow the volume of member {member} to {size}")

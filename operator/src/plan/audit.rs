@@ -39,7 +39,8 @@ pub enum AuditFinding {
     LeaderRestarted(u32),
     /// The plan restarts a pod whose UID differs from the observed one.
     #[error(
-        "the plan restarts member {0} by deleting a pod whose UID differs from the observed pod's"
+        "the plan restarts member {0} but names the wrong pod: the UID differs from that of the \
+         member's current pod"
     )]
     UnseenPod(u32),
     /// The plan promotes a learner although the responsive voters would not form a quorum afterwards.
@@ -47,7 +48,8 @@ pub enum AuditFinding {
     Promotion { id: u64, left: usize, voters: usize },
     /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
     #[error(
-        "the plan removes member {0:x} for data loss, but the member responds and has its volume"
+        "the plan removes member {0:x} as having lost its data, but the member responds and has \
+         its volume"
     )]
     Unproven(u64),
     /// The plan removes a responsive member before its replacement has the data.

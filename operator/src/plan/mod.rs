@@ -282,9 +282,9 @@ fn plan_known_membership(
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
     if external_members::have_externals_rebootstrapped(observed, members) {
-        let why = "the external members probably lost their volumes and bootstrapped again, \
-             because they have less data and do not list this cluster's members. Stop the external \
-             members, or point clients at this cluster";
+        let why = "the external members have less data than this operator's members and no longer \
+             list them as peers. They probably lost their volumes and bootstrapped again. Stop \
+             the external members, or point clients at this cluster";
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }

@@ -96,7 +96,7 @@ impl fmt::Display for Task {
             Self::EndFollower { pod, .. } => {
                 write!(
                     f,
-                    "delete pod {pod}: this continuous backup pod is outdated or no longer needed"
+                    "delete the continuous backup pod {pod}, which is outdated or no longer needed"
                 )
             }
             Self::StopRestore { pod, .. } => {

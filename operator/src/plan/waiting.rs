@@ -282,19 +282,20 @@ impl Waiting {
                 "OutsideWindow",
                 Scheduled,
                 message!(
-                    "{what} is waiting for {}; to run it now: {word}{}",
+                    "{what} is waiting for {}. To start now, run {word}{}",
                     match opens {
                         Some(opens) => format!("the maintenance window that opens at {opens}"),
                         None => "your approval, since no maintenance window will open".to_owned(),
                     },
                     format_if_present(unread, |word| format!(
-                        " (the current approval {word:?} is not a valid timestamp)"
+                        " (the annotation's current value {word:?} is not a valid timestamp)"
                     ))
                 ),
             ),
             Self::Rollout { change, done, total, next, why, .. } => {
                 let what = describe_rollout(change.as_ref());
-                let message = message!("{what}: {done} of {total} done, {next} is next once {why}");
+                let message = message!("{what}: {done} of {total} members done; {next} is next \
+                     once {why}");
                 ("RollingOut", Step, message)
             }
             Self::Defragmentation { member, why } => (
@@ -310,8 +311,8 @@ impl Waiting {
                 "ReplacingVolumes",
                 Step,
                 message!(
-                    "replacing the members' volumes: {left} left. The operator continues once \
-                     {why}"
+                    "replacing the members' volumes: {left} left to replace. The operator \
+                     continues once {why}"
                 ),
             ),
             Self::VolumeShrinkRefused { wanted, has, database: Some(bytes) } => (
@@ -329,7 +330,7 @@ impl Waiting {
                 Refused,
                 message!(
                     "the spec asks for {wanted}, but the volumes have {has}. The operator shrinks \
-                     volumes only if they matched the spec before the edit. First set \
+                     volumes only when you lower the size in a spec that matches them. First set \
                      spec.storage.size to {has}. To shrink the volumes, wait until the cluster is \
                      Ready, then lower the size again"
                 ),
@@ -339,17 +340,17 @@ impl Waiting {
                 Refused,
                 message!(
                     "the volumes have the StorageClass {has}, not {wanted}. The operator migrates \
-                     volumes only if they matched the spec before the edit. First set \
-                     spec.storage.storageClassName to {has}. To migrate, wait until the cluster is \
-                     Ready, then change the field again"
+                     volumes only when you change the class in a spec that matches them. First \
+                     set spec.storage.storageClassName to {has}. To migrate, wait until the \
+                     cluster is Ready, then change the field again"
                 ),
             ),
             Self::Fenced { member, is_resized } => {
                 let size = is_resized.then_some(", and the cluster is not scaled in the meantime");
                 let size = size.unwrap_or_default();
                 let message = message!(
-                    "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}; remove \
-                     its name from the annotation to start the member again"
+                    "{member} is stopped because the annotation {FENCED_ANNOTATION} lists \
+                     it{size}. Remove its name from the annotation to start the member again"
                 );
                 ("Fenced", Fault, message)
             }
@@ -366,8 +367,8 @@ impl Waiting {
                 message!(
                     "a newer operator release wrote the pod template. This older operator still \
                      manages the members, but leaves the template unchanged. Stop the older \
-                     operator or, to roll back, remove the annotation etcd.etcd.io/rendering from \
-                     the StatefulSet"
+                     operator. If you are rolling back to it on purpose, instead remove the \
+                     annotation etcd.etcd.io/rendering from the StatefulSet"
                 ),
             ),
             Self::Stopping => (
@@ -417,8 +418,9 @@ impl Waiting {
                 Step,
                 message!(
                     "the new member has all data, but serves requests only after you approve the \
-                     removal of the external members ({others}). Make sure that they will not be \
-                     restarted. Then run {word} and immediately point clients at this cluster"
+                     removal of the external members ({others}). Make sure that those members \
+                     will not be restarted. Then run {word} and immediately point clients at this \
+                     cluster"
                 ),
             ),
             Self::BackupBeforeRemoval { backup, trouble, command } => (
@@ -426,14 +428,13 @@ impl Waiting {
                 Step,
                 message!(
                     "the external members will be removed once a backup{} is complete{}. If the \
-                     backup store is broken and cannot be repaired, remove them without a backup: \
-                     {}",
+                     backup store cannot be repaired, you can skip the backup: {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
                     parenthesized_suffix(trouble),
                     if trouble.is_some() {
                         command
                     } else {
-                        "append /anyway to the remove-members annotation"
+                        "append /anyway to the value of the annotation etcd.etcd.io/remove-members"
                     }
                 ),
             ),
@@ -451,9 +452,9 @@ impl Waiting {
                 Fault,
                 message!(
                     "cannot scale to 0: only {others} external voters would replace the {ours} \
-                     managed members. Add external voters or, if another EtcdCluster runs them, \
-                     follow the steps in its status. To stop the cluster instead, set spec.size \
-                     back to {ours} and remove the external members first"
+                     managed members. To hand the cluster over, add external voters (if another \
+                     EtcdCluster runs them, see its status). To stop the cluster, first set \
+                     spec.size back to {ours} and remove the external members"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -461,8 +462,8 @@ impl Waiting {
                 Fault,
                 message!(
                     "the pods belong to etcd cluster {found}, but the status records cluster \
-                     {expected}, so the operator makes no changes. Restore the recorded cluster's \
-                     volumes or, to start a new cluster, create an EtcdCluster with another name"
+                     {expected}, so the operator makes no changes. Either put back the volumes of \
+                     the recorded cluster, or create an EtcdCluster with another name to start over"
                 ),
             ),
             Self::NotOurs(UnownedObject { kind, name, owner }) => (
@@ -550,9 +551,9 @@ fn earlier_volumes_message(
         format!(". An even earlier cluster with the UID {uid} also left PVCs: {claims}")
     });
     format!(
-        "an earlier cluster named {name} left PVCs behind ({claims}). The operator does not create \
-         the cluster until you decide whether to reuse them, even if the spec restores a backup. \
-         To reuse their data: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
+        "an earlier cluster named {name} left PVCs behind ({claims}). The operator neither \
+         creates nor restores the cluster until you decide whether to reuse these PVCs. To reuse \
+         their data: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
          {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To keep the PVCs but start without their data: \
          `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
          {START_EMPTY_ANNOTATION}={uid}`{}",

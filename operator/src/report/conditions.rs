@@ -297,8 +297,8 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
             "the operator defragments members and disarms the alarm"
         }
         Defragmentation::Automatic => {
-            "upgrade to the latest etcd patch release: the operator does not defragment this \
-             version, because that may lose data"
+            "upgrade to the latest etcd patch release, so that the operator can defragment the \
+             members. In the current version, defragmentation may lose data"
         }
         Defragmentation::Disabled => {
             "defragment each member, after which the operator disarms the alarm"
@@ -448,12 +448,12 @@ fn has_unattributed_corruption(observed: &Observed) -> bool {
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
-const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. No \
-     majority shows which copy is correct, so do not delete any member. Once all members respond, \
-     the operator replaces any that differs from the majority. If there is still no majority, \
-     restore an earlier backup (`kubectl get etcdbackups`, annotation etcd.etcd.io/restore), or \
-     save each member's data with `etcdctl snapshot save` and allow writes again with `etcdctl \
-     alarm disarm`";
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. It is \
+     not known yet which copy is correct, so do not delete any member. Once all members respond, \
+     the operator replaces any that differs from the majority. If no majority agrees, restore an \
+     earlier backup (see `kubectl get etcdbackups`) with the annotation etcd.etcd.io/restore. \
+     Alternatively, save each member's data with `etcdctl snapshot save` and allow writes again \
+     with `etcdctl alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

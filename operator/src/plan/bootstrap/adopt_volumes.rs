@@ -40,8 +40,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             None if annotated > observed.left.len() / 2 => {
                 return Some(format!(
                     "PVC {name} does not record which member's data it holds, probably because \
-                     that member had just joined. If no other PVC of the earlier cluster is \
-                     missing, delete {name}; the operator then replaces the member"
+                     that member had just joined. If all other PVCs of the earlier cluster still \
+                     exist, delete PVC {name}; the operator then replaces the member"
                 ));
             }
             None => {
@@ -52,8 +52,9 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "PVC {name} is a copy of the original PVC, and copies taken at different times \
-                     may be inconsistent. Instead of adopting the PVC, {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} is a copy of the original PVC, so its data may be from a \
+                     different time than the other members' data. Instead of adopting the PVC, \
+                     {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {

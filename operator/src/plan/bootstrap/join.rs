@@ -117,14 +117,14 @@ fn member_join_blocker(
         }
     };
     if report.leader.is_none() {
-        return Some("has no leader".to_owned());
+        return Some("has no leader. Check that it can reach a majority of the members".to_owned());
     }
     if let Some(error) = report.errors.first() {
         return Some(format!("reports {}. Fix this error first", error.trim()));
     }
     if !serves_metrics {
         return Some(format!(
-            "cannot be monitored: {NEEDS_METRICS_MESSAGE}, or restore a snapshot instead"
+            "cannot be monitored: {NEEDS_METRICS_MESSAGE}, or restore a snapshot instead of joining"
         ));
     }
     version_join_blocker(desired, &report.version)

@@ -16,8 +16,9 @@ pub(super) fn client_access_problem(
     let is_plaintext = endpoints.iter().any(|url| !url.trim().starts_with("https://"));
     let why = if host.authenticates && !host.access.is_root {
         "authentication is enabled in that cluster, and the operator has no credentials with the \
-         root role. Set spec.bootstrap.join.secretRef to a Secret with a root user's username and \
-         password, or client certificate. Alternatively, run `etcdctl auth disable`"
+         root role. Set spec.bootstrap.join.secretRef to a Secret with either the username and \
+         password or the client certificate of a root user. Alternatively, run `etcdctl auth \
+         disable`"
     } else if host.authenticates && !has_certificates {
         "authentication is enabled in that cluster, so the operator needs a client certificate to \
          log in to the new members: set spec.tls.clientCertificates to true"
@@ -63,8 +64,8 @@ pub(super) fn peer_access_problem(
         Some(url) => {
             return Some(format!(
                 "has a peer URL that uses TLS ({url}). Set spec.bootstrap.join.secretRef to a \
-                 Secret with the members' peer CA as peer-ca.crt and, if you can, its key as \
-                 peer-ca.key"
+                 Secret with the members' peer CA as peer-ca.crt. If you have the CA's private \
+                 key, add it as peer-ca.key"
             ));
         }
         None => {}
@@ -78,8 +79,8 @@ pub(super) fn peer_access_problem(
         ),
         PeerTlsProblem::Rejected if host.access.has_peer_ca_key => format!(
             "rejects a peer certificate signed with peer-ca.key at {url}. Put the CA from the \
-             member's --peer-trusted-ca-file into the Secret in spec.bootstrap.join.secretRef, and \
-             run the member without --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
+             member's --peer-trusted-ca-file into the Secret in spec.bootstrap.join.secretRef. \
+             Also run the member without --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
             "rejects the new members' peer certificate at {url}. Either add peer-ca.key to the \
@@ -89,7 +90,7 @@ pub(super) fn peer_access_problem(
         ),
         PeerTlsProblem::Unreachable(why) => format!(
             "does not answer the operator at {url} ({why}), so the peer certificates cannot be \
-             checked. Let the operator connect to that port"
+             checked. Allow connections from the operator to that port"
         ),
     })
 }

@@ -69,15 +69,18 @@ impl fmt::Display for SeedStep {
         match self {
             Self::Create { cluster, .. } => write!(
                 f,
-                "create the PVCs of {} initial members, and seed pods to initialize them",
+                "create the PVCs of {} initial members, and the pods that initialize those volumes",
                 cluster.members
             ),
             Self::Resync { ordinal } => write!(
                 f,
-                "make the kubelet retry the pod that initializes the volume of member {ordinal}"
+                "make the kubelet retry starting the pod that initializes the volume of member \
+                 {ordinal}"
             ),
-            Self::Limit { members } => write!(f, "bootstrap with only {members} members"),
-            Self::Record { .. } => f.write_str("record the cluster ID and the initial members"),
+            Self::Limit { members } => write!(f, "bootstrap with only {members} members, because \
+                 the other volumes were not initialized in time"),
+            Self::Record { .. } => f.write_str("record the cluster ID and the initial members in \
+                 the status"),
             Self::Delete { pods, .. } => {
                 write!(f, "delete {} seed pods (the pods that initialize the volumes)", pods.len())
             }
@@ -234,8 +237,8 @@ impl SeedPlanner<'_> {
         let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
             Some(class) if may_be_wrong_class(class, wanted, why) => format!(
-                "{name}: {why}. PVC {claim_name} has the StorageClass {class}, which differs from \
-                 the spec. If that class is wrong, delete the PVC"
+                "pod {name}: {why}. PVC {claim_name} has the StorageClass {class}, which differs \
+                 from the spec. If that class is wrong, delete the PVC"
             ),
             _ => {
                 let why = format!("{name}: {why}");

@@ -48,10 +48,15 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
     }
     match steps::transfer_leadership(cluster, ordinal, victim.id) {
         Some(handover) => RuleOutcome::Act(handover),
-        None => RuleOutcome::Wait(Waiting::VoterUnhealthy {
-            member: name,
-            why: "it is the leader, and no other voter is healthy enough to take over".to_owned(),
-        }),
+        None => {
+            let successor = cluster.voters().map(|it| it.1.id).find(|id| *id != victim.id);
+            let why = format!(
+                "the scale-down cannot remove the leader {name} yet, because no other voter is \
+                 healthy enough to take over"
+            );
+            let member = successor.map_or(name, |id| cluster.member_name(id));
+            RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })
+        }
     }
 }
 

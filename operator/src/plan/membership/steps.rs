@@ -81,8 +81,8 @@ fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (why, advice) =
         (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
     let why = format!(
-        "{why}. Bring this voter back, because etcd rejects new members while it is \
-         down. Or, {advice}"
+        "{why}. etcd rejects new members while a voter is down, so bring this voter back. \
+         Alternatively, {advice}"
     );
     Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

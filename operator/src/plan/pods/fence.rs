@@ -85,7 +85,8 @@ fn find_member_to_fence<'a>(
         return Err("the text after `/` is not a hexadecimal member ID".to_owned());
     }
     if id.is_some_and(|id| id != member.id) {
-        return Err("the member with that ID has been replaced".to_owned());
+        return Err("the annotation specifies a member ID, and the member with that ID has been \
+             replaced".to_owned());
     }
     check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))
 }

@@ -272,7 +272,7 @@ fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
 pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
     if let Some(id) = cluster.gate.unhealthy_voters().next() {
         let (name, why) = (cluster.member_name(id), cluster.unhealthy_reason(id));
-        return Some(format!("{name} is healthy (currently: {why})"));
+        return Some(format!("{name} is healthy (current problem: {why})"));
     }
     let observed = cluster.observed;
     let leader = observed.leader().and_then(|id| observed.report_by_id(id))?;

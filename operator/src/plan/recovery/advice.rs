@@ -22,12 +22,14 @@ use crate::{
     validate::Desired,
 };
 
-const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve: if no client has used it, delete the EtcdCluster and its PVCs, and create it again";
+const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve requests. If no \
+     client has used the cluster, you can instead delete the EtcdCluster and its PVCs, and create \
+     the EtcdCluster again";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
 pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
-     pod yet, or the member's data is lost. First save the data with `etcdctl snapshot save`. If \
-     that command gets no answer, copy `member/snap/db` out of the data directory";
+     pod yet: the data would be deleted with it. First save the data with `etcdctl snapshot \
+     save`. If that command gets no answer, copy `member/snap/db` out of the data directory";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -52,7 +54,7 @@ pub(in crate::plan) fn quorum_loss_advice(
         if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
             advice.message =
-                format!("{steps}. The alternative loses more data: {}", advice.message);
+                format!("{steps}. A second option, which loses more data: {}", advice.message);
         }
         return advice;
     }
@@ -145,8 +147,8 @@ pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back, save that member's data \
-         directory, stop the external members permanently, and delete any Service that routes \
+         log in to it. If the other voters cannot be brought back: (1) save that member's data \
+         directory, (2) stop the external members permanently, (3) delete any Service that routes \
          their client URLs to this cluster. This status condition then shows the next command",
         voter.name
     );
@@ -169,7 +171,7 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
             "if the other voters cannot be brought back, recover from {member}, which has the \
-             newest data. In that case, first {stop}"
+             newest data. To begin the recovery, {stop}"
         ));
     }
     // The external member chooses this URL, and the user pastes the command into a shell.
@@ -239,10 +241,10 @@ fn learner_restore_advice(
     let (claim, directory) = (identity.pvc_name(learner.ordinal), data_dir(learner.id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
     format!(
-        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought \
-         back, run `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`, and create an \
-         EtcdCluster that has another name and `bootstrap: {{restore: {{store: {{volume: \
-         {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
+        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be \
+         brought back, run `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`. Then \
+         restore the copy into an EtcdCluster with another name, using `bootstrap: {{restore: \
+         {{store: {{volume: {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
     )
 }
 
@@ -272,11 +274,12 @@ fn advice_without_survivor(
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
-                "no voter with data answers. Bring one back, or {from_store}. There is an \
-                 alternative, which recovers no newer data: {steps}"
+                "no voter with data answers. Bring one back, or {from_store}. A learner's data \
+                 can be restored instead, but is no newer. Details: {steps}"
             )
         }
-        Some((_, steps)) => format!("no voter with data answers; {steps}. Or {from_store}"),
+        Some((_, steps)) => format!("no voter with data answers, which leaves two options. Option \
+             1: {steps}. Option 2: {from_store}"),
     };
     Advice { message, approvals: restore.into_iter().collect() }
 }
@@ -308,9 +311,9 @@ fn advice_with_survivor(
         (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
     {
         let message = format!(
-            "{start}, restore revision {stored} from the backup store: {}. {member} has only \
-             revision {revision}. To recover from {member} alone and lose all later writes: \
-             {recover}",
+            "{start}, restore revision {stored} from the backup store: {}. The surviving member \
+             {member} has only revision {revision}. To recover from {member} alone and lose all \
+             later writes: {recover}",
             restore.kubectl_command(identity)
         );
         let advice = Advice { message, approvals: vec![restore, recovery] };

@@ -130,7 +130,8 @@ const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
-        problem.push_str("; to have the cluster start as it was, remove the annotation ");
+        problem.push_str("; to have the cluster start as it was before the restore, remove the \
+             annotation ");
         problem.push_str(RESTORE_ANNOTATION);
     }
     plan
@@ -190,7 +191,7 @@ fn restore_blocked_reason(
     if serves && let Some(member) = deleted_claim::member_on_deleted_claim(desired, observed) {
         return Some(format!(
             "the PVC of {member} was deleted, and stopping its pod would delete its data. The \
-             operator replaces the member first"
+             operator must replace that member before the restore can start"
         ));
     }
     if has_external {

@@ -57,7 +57,7 @@ pub(crate) fn rejection_message(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
-            "the request was valid only during an outage that is over".to_owned()
+            "the request was made for one specific outage, and that outage is over".to_owned()
         }
         _ if serves => {
             reject_if_target_in_future(observed, now).or_else(|| expiry_reason(recorded?, now))?
@@ -107,8 +107,8 @@ fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<Str
             let is_future = revision > database.revision && !may_be_stored;
             is_future.then(|| {
                 format!(
-                    "the target revision did not exist yet, as the cluster had only \
-                     reached revision {}",
+                    "the requested revision did not exist yet, as the cluster had only reached \
+                     revision {}",
                     database.revision
                 )
             })
