@@ -272,8 +272,8 @@ impl ObjectCaches {
     }
 }
 
-/// Returns the cached objects `live`. If they include neither the StatefulSet nor the ConfigMap, which a bootstrapped
-/// cluster should have, first reads both from the API server.
+/// Completes `live`, the objects from the caches. If a bootstrapped cluster has neither its StatefulSet nor its
+/// ConfigMap there, reads both from the API server.
 pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,

@@ -95,8 +95,9 @@ impl ConnectionPool {
         if self.external.login.is_some() { STATUS_TIMEOUT + LOGIN_TIMEOUT } else { STATUS_TIMEOUT }
     }
 
-    /// Returns the TLS clients to try for an external member at `host`: the join Secret's (marked `true`), then the
-    /// cluster's own. A manually added member uses this cluster's certificate, or another one from this cluster's CA.
+    /// Returns the TLS clients to try for an external member at `host`, each with whether it is from the join Secret.
+    /// The cluster's own clients come last. They suit a manually added member with a certificate from this cluster's
+    /// CA.
     pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
         let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
         let joined = for_host(&self.external.tls).map(|it| (it, true));
@@ -118,8 +119,8 @@ impl ConnectionPool {
         full.into_iter().chain([host.to_owned()]).collect()
     }
 
-    /// Returns the pool key for a URL. It includes the namespace, because a short name resolves differently in each,
-    /// and the credentials, because a connection keeps the identity with which it was opened.
+    /// Returns the pool key for a URL. The key includes the namespace, on which the meaning of a short host name
+    /// depends. It also includes the credentials, because a connection stays authenticated as the user that opened it.
     fn url_key(&self, url: &str) -> String {
         let own = self.tls.as_ref().map(TlsClient::server_name).unwrap_or_default();
         let domain = self.search_domain.as_deref().unwrap_or_default();

@@ -47,7 +47,7 @@ pub enum PeerTlsProblem {
     Unreachable(String),
 }
 
-/// Checks the access to `target`.
+/// Checks whether the cluster to be joined, `target`, accepts the operator's credentials and the peer certificates.
 ///
 /// # Errors
 /// Returns a message for the user if no member says whether the credentials have the `root` role.

@@ -104,8 +104,8 @@ impl KubernetesObserver<'_> {
         Ok(is_admitted)
     }
 
-    /// Whether the API server would admit the pods that have been `missing` for a while. Checks by creating one of them
-    /// as a dry run, which is enough because all pods share a template. Records a rejection in `observed`.
+    /// Whether the API server would admit the overdue pods, whose ordinals are in `missing`. All pods share a template,
+    /// so a dry run of creating one pod is enough. Records a rejection in `observed`.
     async fn can_create_missing_pods(
         &self,
         live: &LiveObjects,

@@ -209,9 +209,8 @@ async fn fetch_status(
 
 /// Reads the member list with a linearizable read from the leader, or else from another voter that sees a leader.
 ///
-/// With authentication enabled, etcd up to 3.5.27 and 3.6.8 still returns the list. Later releases require a login, and
-/// do not even name the leader. `needs_login` has the ordinals of such members. They are asked only whether there is a
-/// quorum.
+/// `needs_login` has the ordinals of members that reveal neither the list nor the leader without a login, as etcd after
+/// 3.5.27 and 3.6.8 does if authentication is enabled. These members are asked only whether there is a quorum.
 async fn fetch_membership(
     observed: &Observed,
     needs_login: &[u32],

@@ -134,7 +134,7 @@ pub struct Observed {
     pub refused_pods: BTreeMap<u32, String>,
     /// A write that Kubernetes rejected, as the operation and the API server's message.
     pub refused_write: Option<(String, String)>,
-    /// Set if restarts for a new operator release must wait for other clusters to finish theirs. Holds the message.
+    /// After an operator upgrade: a message that says why this cluster's rolling restart waits for other clusters.
     pub release_waits: Option<String>,
     /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
@@ -167,7 +167,7 @@ pub struct Observed {
     pub unwanted_follower: Option<LogArchiverPodView>,
     /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
-    /// This reconcile's comparison of the restored data with the backup. Set only in a restore test's own cluster.
+    /// In the temporary cluster of a restore test: whether the restored data matches the backup, if just compared.
     pub compared: Option<DrillStatus>,
     /// The status as last written.
     pub status: EtcdClusterStatus,
@@ -240,7 +240,8 @@ pub struct PodView {
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
-    /// The pod's serving label: `false` while it is taken out of the client Service. Earlier releases set no label.
+    /// The label `etcd.etcd.io/serving`, which is `false` while the pod is out of the client Service. `None` on old
+    /// pods.
     pub serving_label: Option<bool>,
 }
 

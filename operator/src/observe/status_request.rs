@@ -10,8 +10,8 @@ use crate::{
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The shortest timeout for a status request to a member that was last seen unhealthy. Such a member gets only ten
-/// times the latency of the slowest healthy member, so that a starting learner does not delay every reconcile.
+/// The lower bound of the status timeout for a member that was last seen unhealthy. That timeout is ten times the
+/// latency of the slowest healthy member. It is kept short so that a starting learner does not delay every reconcile.
 pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ pub(super) enum StatusError {
 }
 
 impl StatusError {
-    /// Describes the failure of a request that followed a login with the outcome `login`.
+    /// Converts a status request's error. If etcd demands a login and the login had timed out, reports the timeout.
     pub(super) fn after_login(failed: EtcdCallError, login: LoginOutcome) -> Self {
         match (failed, login) {
             (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,

@@ -113,9 +113,9 @@ pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
     })
 }
 
-/// Returns when the running etcd container became unready. Returns `None` if etcd is ready and the pod is unready only
-/// because of the node controller or a sidecar. The time must be after the container's start. Both timestamps come from
-/// the kubelet, so clock skew does not affect that comparison.
+/// Returns when the running etcd container became unready. Returns `None` if only the node controller or a sidecar made
+/// the pod unready, or if the pod was already unready when the container started. The kubelet sets both of those
+/// timestamps, so clock skew does not affect the comparison.
 fn readiness_lost_at(
     status: Option<&PodStatus>,
     container: Option<&ContainerStatus>,

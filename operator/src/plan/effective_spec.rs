@@ -45,8 +45,9 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
     held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
 }
 
-/// Whether the StatefulSet's pod template is left unchanged instead of being rendered from `desired`. Also true if only
-/// the etcd version must wait ([`EffectiveSpec::PendingOn`]): the controller then plans again with the old version.
+/// Whether the StatefulSet keeps its pod template, because all or part of a spec edit is postponed. If only the etcd
+/// version is postponed ([`EffectiveSpec::PendingOn`]), the controller applies the rest by planning with the old
+/// version.
 pub(super) fn keeps_current_pod_template(
     desired: &Desired,
     observed: &Observed,

@@ -99,9 +99,8 @@ impl Action {
     }
 }
 
-/// Returns what to confirm before adding a learner. If the cache shows no usable PVC for a responding member, the
-/// learner would replace that member. The cache may be stale, so each such member gets a `LacksClaim` precondition,
-/// which is checked with the API server.
+/// Returns what to confirm with the API server before adding a learner: that each responding member with no usable PVC
+/// in the cache really has none. Otherwise a stale cache could make the operator replace an intact member.
 fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());

@@ -49,7 +49,7 @@ pub enum Waiting {
     /// A member's PVC is Terminating, and still exists only because the pod uses it. Deleting the pod would complete
     /// the PVC's deletion and destroy the data, so the pod is left alone.
     VolumeGoing { member: String },
-    /// The cluster has the desired size, but a voter is unhealthy.
+    /// A voter is unhealthy.
     VoterUnhealthy { member: String, why: String },
     /// The user stopped `member` with the `fenced` annotation. A resize could delete its volume, so resizes wait.
     Fenced { member: String, is_resized: bool },
@@ -112,7 +112,7 @@ pub enum Waiting {
         /// Whether the external members would keep quorum without the managed ones.
         alone: bool,
     },
-    /// The approved removal of a joined cluster's original members waits for a backup. `command` waives the backup.
+    /// The removal of the external members waits for a backup. The user can run `command` to skip that backup.
     BackupBeforeRemoval { backup: Option<String>, trouble: Option<String>, command: String },
     /// The cluster has external members that were added outside the operator.
     OtherMembers { others: String, word: String },

@@ -108,11 +108,11 @@ fn member_status(
     }
 }
 
-/// Returns the PVC to record in the member's status, or `None` to leave the status unchanged.
+/// Returns the PVC to record in the status as holding the member's data, or `None` to leave the status unchanged.
 ///
-/// `is_recorded` means that the status already names a PVC. That PVC is not replaced by one that is terminating or
-/// newer than the etcd container. If the status names no PVC yet, ages are not compared, because a slow node clock can
-/// make the container seem older than its own PVC.
+/// If the status already names a PVC (`is_recorded`), a PVC that is terminating or newer than the etcd container is
+/// ignored, because the member may not be running on it. The first PVC is recorded without that check, because a slow
+/// node clock can make the container seem older than its own PVC.
 fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);

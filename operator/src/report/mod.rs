@@ -330,8 +330,8 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
 
 /// Computes `status.lostAtIndex`: the highest commit index that any member has reported since quorum was lost.
 ///
-/// The value is updated at first, because the members may commit one more entry while they fail. Updates stop once the
-/// status suggests a quorum recovery. They resume if the user approves that recovery and the approval then expires.
+/// The value is frozen once the status suggests a quorum recovery, and no sooner, because failing members may commit
+/// one more entry. It is unfrozen if the user's approval of that recovery expires.
 fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;

@@ -53,8 +53,7 @@ fn certificate_transition(
     (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
 }
 
-/// Builds the event for a condition that changed. `is` is the condition's new state. The event's reason is the string
-/// `good` if the condition is now `True`, and the string `bad` otherwise.
+/// Builds the event for a changed condition. The event's reason depends on whether the condition is now `True`.
 fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
     let fault = is.status != "True";
     Transition::new(fault, if fault { bad } else { good }, &is.message)

@@ -54,9 +54,8 @@ const SKIP_BACKUP_SUFFIX: &str = "anyway";
 /// is given, the restore may run only during that outage.
 pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
 
-/// Returns the value of the `before-restore` annotation. The annotation marks the backup taken just before a restore,
-/// and says which restore that is. The value includes the current etcd cluster ID, which every restore changes. So a
-/// later restore does not match this backup, and takes its own.
+/// Returns the value of the `before-restore` annotation, which links a safety backup to the restore that it precedes.
+/// The value includes the etcd cluster ID, which every restore changes, so no later restore reuses that backup.
 pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
@@ -358,8 +357,8 @@ impl RestoreResolver<'_> {
         self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
-    /// Finds the backup that an in-place restore is to read. Also returns the state of the backup of the current data,
-    /// which must be taken first, and what is delaying it. `since` is when the restore was requested.
+    /// Returns the backup to restore in place, the state of the safety backup that must first save the current data,
+    /// and the reason why that safety backup is delayed. `since` is when the restore was requested.
     async fn resolve_in_place_restore(
         &self,
         id: &str,
@@ -531,7 +530,7 @@ impl RestoreResolver<'_> {
         }
     }
 
-    /// Returns the current `spec.backup`. A restore test's temporary cluster uses that of the cluster under test.
+    /// Returns this cluster's `spec.backup`. In a restore test, returns that of the cluster whose backup is tested.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
         if !self.is_drill_cluster() {
             return Ok(self.cluster.spec.backup.clone());

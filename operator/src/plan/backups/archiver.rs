@@ -30,7 +30,7 @@ const MAX_IMMEDIATE_BACKUPS: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
-/// Backups older than this do not increase the back-off.
+/// Only backups within this period lengthen the back-off between the full backups that the log archiver requests.
 const BACKOFF_LOOKBACK: SignedDuration = SignedDuration::from_hours(24);
 /// If the archiver streams writes for this long after a full backup, that backup is left out of the back-off count.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
@@ -74,9 +74,9 @@ fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodV
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Estimates when the log archiver asked for a full backup. Needed because the request is lost if the archiver's pod is
-/// replaced. If the archiver has stayed unready although the cluster has quorum, it is assumed to have asked when it
-/// became unready. Returns `None` otherwise, or if a backup was taken since then.
+/// Estimates when the log archiver (the continuous backup pod) asked for a full backup, in case the request was lost
+/// with a replaced pod. An archiver that stays unready despite quorum is assumed to have been waiting for a backup
+/// since it became unready. Returns `None` for any other archiver, or if a backup was taken since then.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,

@@ -71,7 +71,7 @@ fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
-/// Returns the task that backs up the current data before an in-place restore. It uses the restore source's store.
+/// Returns the task that backs up the current data before an in-place restore, to the store that the restore reads.
 fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {

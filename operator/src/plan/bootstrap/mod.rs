@@ -21,9 +21,8 @@ use crate::{
 /// The maximum time that the kubelet takes to refresh a mounted ConfigMap by itself.
 pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
-/// Whether the cluster has been bootstrapped. True if the status has a cluster ID. Also true if a member's
-/// configuration says that the cluster already exists, except during a restore, which writes such a file from the
-/// start.
+/// Whether the cluster has been bootstrapped: the status has a cluster ID, or a member is configured with
+/// `initial-cluster-state: existing`. During a restore that setting is ignored, because it is there from the start.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
     observed.status.cluster_id.is_some()
         || (restored_backup_name(observed).is_none() && has_existing_cluster_config(observed))

@@ -30,8 +30,8 @@ const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Extra time that a seed pod gets, compared with a member's pod, before the operator treats it as stuck and makes the
-/// kubelet resync it. This avoids needless resyncs, which each delay the seed pod's deletion by a second.
+/// Extra time before the operator makes the kubelet retry a seed pod (which initializes a volume) that seems stuck.
+/// Seed pods get more time than member pods, because a needless retry delays a seed pod's deletion by a second.
 const SEED_POD_RESYNC_MARGIN: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.

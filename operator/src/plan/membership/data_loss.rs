@@ -110,9 +110,8 @@ pub(in crate::plan) fn detect_data_loss(
     }
 }
 
-/// Whether the cluster has quorum and no member runs a later etcd minor version than `pod`. Used when etcd in `pod`
-/// fails with a "version too old" error. If no other member is newer, the error must come from the data on the pod's
-/// volume.
+/// Whether the cluster has quorum and no member runs a later etcd minor version than `pod`. If so, a "version too old"
+/// error in `pod` cannot be caused by a newer peer, and must come from the data on the pod's volume.
 fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {

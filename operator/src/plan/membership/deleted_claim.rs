@@ -37,9 +37,9 @@ pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) ->
     Some(member.name.clone())
 }
 
-/// Whether the member's PVC was deleted. True if the PVC that the status records is terminating. Also true if the
-/// member still serves although that PVC is gone or was replaced. If the status records no PVC yet, true if the member
-/// serves although its current PVC is missing, terminating or unbound.
+/// Whether the PVC with the member's data was deleted. Either that PVC is terminating, or the member still serves
+/// although the PVC is missing or was replaced. A replacement is recognized by its UID or, if the status records no UID
+/// yet, by being unbound.
 pub(super) fn is_claim_deleted(
     observed: &Observed,
     ordinal: u32,

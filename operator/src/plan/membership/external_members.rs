@@ -36,9 +36,9 @@ pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> boo
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
-/// Returns a reason to wait if a promotion would end the external voters' majority before the pre-removal backup is
-/// complete. If that backup failed, neither the external nor the managed voters would have a quorum of their own. The
-/// first promotion never waits, because the backup is taken from a managed voter.
+/// Delays the promotion that would end the external voters' majority, until the backup that precedes their removal is
+/// complete. Otherwise a failed backup would leave the cluster stuck with neither group of voters having its own
+/// quorum. The first promotion never waits, because the backup must be taken from a managed voter.
 pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
     let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);

@@ -200,9 +200,9 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     steps::add_learner(cluster).into_action()
 }
 
-/// Returns how many learners may exist at once. Each etcd version has its own limit (1 if the version is unknown), and
-/// the lowest limit among the voters applies. So does the limit of a planned downgrade's target version. That version
-/// could skip a second learner when it replays the log, and the members would then diverge.
+/// Returns how many learners may exist at once: the lowest limit among the voters' etcd versions (1 if unknown). The
+/// target version of a planned downgrade counts too. After the downgrade, a member that replays the log could otherwise
+/// skip the second learner, and disagree with the other members about the membership.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     if !cluster.others.is_empty() {
         return 1;

@@ -103,9 +103,9 @@ fn remove_learner_with_withdrawn_class(cluster: &Cluster<'_>) -> Option<Action> 
     Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
 }
 
-/// Recreates the StatefulSet to change its volume claim template. Does nothing while the StatefulSet holds the only
-/// copy of the applied pod template or of the last valid spec. Waits for the maintenance window, unless the user has
-/// only reverted a StorageClass change, which replaces no volumes.
+/// Recreates the StatefulSet to change its immutable volume claim template. Does nothing while a spec edit is postponed
+/// or invalid, because only the StatefulSet then records the settings in use. Waits for the maintenance window, except
+/// to revert a StorageClass change, which replaces no volumes.
 pub(in crate::plan) fn update_claim_template(
     cluster: &Cluster<'_>,
     now: Timestamp,

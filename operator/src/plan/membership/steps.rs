@@ -57,8 +57,8 @@ pub(in crate::plan) fn transfer_leadership_to_external(
     Some(Action::PassLeadership { from, to: cluster.member_name(other.id), id: other.id })
 }
 
-/// Chooses the successor of the leader `leaving`: a healthy voter that will not be removed next, so that leadership
-/// moves only once, with the highest applied index. Returns its ordinal and ID. A tie goes to the lowest ordinal.
+/// Returns the ordinal and ID of the healthy voter that should succeed the leader, whose ID is `leaving`. Prefers one
+/// that will not be removed (so leadership moves only once), then the highest applied index, then the lowest ordinal.
 pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Option<(u32, u64)> {
     let voters = cluster.voters().map(|(ordinal, member)| (ordinal, member.id));
     let candidates = voters.filter(|&(_, id)| id != leaving && cluster.gate.is_healthy(id));

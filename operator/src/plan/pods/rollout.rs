@@ -74,9 +74,8 @@ fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u3
         && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
 }
 
-/// Whether recreating `pod` would change anything. Normally true. While spec edits are postponed, a new pod would not
-/// get them, so this is true only if the pod differs from the StatefulSet's template, if its configuration is outdated,
-/// or if the user requested a restart.
+/// Whether recreating `pod` would be useful. False only if spec edits are postponed, the pod already has the
+/// StatefulSet's template and a matching configuration, and the user has not requested a restart.
 fn would_restart_change_pod(
     desired: &Desired,
     observed: &Observed,

@@ -11,7 +11,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Whether the user's edits of the StorageClass and the size may replace PVCs. See [`REPLACEABLE_ANNOTATION`].
+/// Whether the operator may replace PVCs to apply a new StorageClass or a smaller size. See [`REPLACEABLE_ANNOTATION`].
 fn is_replacement_allowed(desired: &Desired) -> bool {
     desired.claims.annotations.contains_key(REPLACEABLE_ANNOTATION)
 }

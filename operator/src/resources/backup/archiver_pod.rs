@@ -103,9 +103,9 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     Some(pod)
 }
 
-/// Returns the labels for the log archiver pod. `spec` has a readiness gate that keeps the pod unready, and thus out of
-/// the members' Services. If no such Service can select the chosen labels, removes the gate, because an unready pod
-/// triggers the `KubePodNotReady` alert.
+/// Returns the labels for the log archiver pod, and removes the readiness gate from its `spec` if possible. The gate
+/// keeps the pod out of the members' Services, but triggers the `KubePodNotReady` alert. It is therefore kept only if
+/// such a Service might select the chosen labels.
 fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
