@@ -45,7 +45,7 @@ pub enum MemberEndpoint<'a> {
 #[derive(Clone, Default)]
 pub struct ConnectionPool {
     /// Connections keyed by pod UID, or by URL for external members.
-    by_pod: Arc<Mutex<BTreeMap<String, PooledConnection>>>,
+    by_endpoint: Arc<Mutex<BTreeMap<String, PooledConnection>>>,
     tls: Option<TlsClient>,
     /// Whether the cluster's members may also serve clients without TLS.
     may_be_plain: bool,
@@ -329,7 +329,7 @@ impl ConnectionPool {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, PooledConnection>> {
-        self.by_pod.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_endpoint.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -138,7 +138,7 @@ impl ExternalMembers {
 /// Guesses whether an outdated CRD has dropped `status.guest`, the flag that says that this cluster joined an external
 /// one. Such a CRD also drops each member's `endpoints`. So this returns `true` if a majority of the voters in the
 /// status are external members without `endpoints`.
-pub(super) fn is_join_flag_pruned_by_old_crd(
+pub(super) fn has_old_crd_dropped_guest_flag(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> bool {
@@ -183,7 +183,7 @@ async fn fetch_status(
         if login == LoginOutcome::Rejected {
             return Err(StatusError::LoginRejected);
         }
-        client.fetch_member_report().await.map_err(|it| StatusError::after_login(it, login))
+        client.fetch_member_report().await.map_err(|it| StatusError::from_call_and_login(it, login))
     };
     let answer = timeout(connections.external_status_timeout(), asked).await;
     let answer = answer.unwrap_or(Err(StatusError::Timeout));
@@ -222,7 +222,7 @@ pub(super) async fn observe_join_target(
             return Ok(JoinTargetCluster { authenticates: true, ..JoinTargetCluster::default() });
         }
         let may_be_tls = answer.as_ref().is_err_and(|it| !it.is_login_failure());
-        match fetch_join_target_at(url, answer, &endpoints, dial, connections).await {
+        match query_join_endpoint(url, answer, &endpoints, dial, connections).await {
             Ok(found) => return Ok(found),
             Err(error) if may_be_tls && url.trim().starts_with("https://") => {
                 why = format!("{url}: {error}. {TLS_ENDPOINT_ADVICE}");
@@ -237,7 +237,7 @@ const TLS_ENDPOINT_ADVICE: &str = "For a TLS endpoint, spec.bootstrap.join.secre
      Secret with the server's CA (ca.crt) and a client certificate that the server accepts \
      (tls.crt, tls.key). The server's certificate must be valid for the endpoint's host";
 
-async fn fetch_join_target_at(
+async fn query_join_endpoint(
     url: &str,
     answer: &Result<MemberStatusResponse, StatusError>,
     endpoints: &BTreeSet<String>,
@@ -272,7 +272,7 @@ async fn fetch_member_details(
             if login == LoginOutcome::Rejected {
                 return Err(StatusError::LoginRejected.to_string());
             }
-            client.status().await.map_err(|it| StatusError::after_login(it, login).to_string())
+            client.status().await.map_err(|it| StatusError::from_call_and_login(it, login).to_string())
         };
         let answer = timeout(connections.external_status_timeout(), asked).await;
         if !matches!(answer, Ok(Ok(_))) {
@@ -411,7 +411,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            is_join_flag_pruned_by_old_crd(&identity, &observed)
+            has_old_crd_dropped_guest_flag(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

@@ -70,7 +70,7 @@ pub(crate) async fn observe_permitted_members(
     connections: &ConnectionPool,
 ) -> Observed {
     let identity = &desired.identity;
-    let mut check = JoinCheck { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
+    let mut check = JoinPermissionChecker { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
     // An endpoint that is not allowed is not even dialled.
     let mut denied = None;
     if let Some(host) = &mut observed.others.host {
@@ -116,7 +116,7 @@ pub(crate) async fn observe_permitted_members(
     observed
 }
 
-struct JoinCheck<'a> {
+struct JoinPermissionChecker<'a> {
     kube: &'a Client,
     policy: &'a TenantPolicy,
     identity: &'a ClusterIdentity,
@@ -124,7 +124,7 @@ struct JoinCheck<'a> {
     endpoints: Vec<String>,
 }
 
-impl JoinCheck<'_> {
+impl JoinPermissionChecker<'_> {
     /// Checks, before connecting, that the join endpoints are permitted. The operator must not send credentials to an
     /// EtcdCluster that has not approved the join, because the response would reveal whether they are valid.
     async fn check_endpoints(&self, connections: &ConnectionPool) -> Result<(), JoinDenied> {
@@ -197,7 +197,7 @@ impl JoinCheck<'_> {
     /// Whether `url` is in this namespace or in `--allowed-join-targets`. Always true if joins are not restricted.
     fn is_url_allowed(&self, url: &str) -> bool {
         let is_allowed = |host: String| {
-            self.without_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))
+            self.strip_cluster_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))
                 || self.is_host_listed(&host)
         };
         !self.policy.limits_join_targets() || host_of(url).is_some_and(is_allowed)
@@ -205,10 +205,10 @@ impl JoinCheck<'_> {
 
     fn is_host_listed(&self, host: &str) -> bool {
         self.policy.lists_join_target(host)
-            || self.policy.lists_join_target(self.without_domain(host))
+            || self.policy.lists_join_target(self.strip_cluster_domain(host))
     }
 
-    fn without_domain<'a>(&self, host: &'a str) -> &'a str {
+    fn strip_cluster_domain<'a>(&self, host: &'a str) -> &'a str {
         let service = host.strip_suffix(&self.identity.domain).and_then(|it| it.strip_suffix('.'));
         service.filter(|it| it.ends_with(".svc")).unwrap_or(host)
     }

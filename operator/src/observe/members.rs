@@ -31,7 +31,7 @@ pub async fn observe_etcd_members(
     if observed.status.cluster_id.is_none() {
         seeds::probe_seeded_data_dirs(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::is_join_flag_pruned_by_old_crd(identity, &observed);
+    observed.status.guest |= external_members::has_old_crd_dropped_guest_flag(identity, &observed);
     let (urls, expected) =
         (&observed.others.urls, observed.recorded_external_members(identity).count());
     let (reports, answers) = futures::join!(

@@ -36,7 +36,7 @@ pub struct CompressedObject<K> {
 #[derive(Debug)]
 struct SharedCompressorState {
     /// The compression dictionary: the JSON of the first object packed.
-    example: Box<[u8]>,
+    dictionary: Box<[u8]>,
     /// Recently read objects with their sequence numbers, most recent first.
     unpacked: Mutex<VecDeque<(u64, Arc<dyn Any + Send + Sync>)>>,
 }
@@ -59,13 +59,13 @@ impl ObjectCompressor {
     ) -> CompressedObject<K> {
         let text = serde_json::to_vec(object).expect("Kubernetes objects serialize to JSON");
         let common = self.common.get_or_init(|| {
-            let example = text.as_slice().into();
-            Arc::new(SharedCompressorState { example, unpacked: Mutex::default() })
+            let dictionary = text.as_slice().into();
+            Arc::new(SharedCompressorState { dictionary, unpacked: Mutex::default() })
         });
         CompressedObject {
             name: object.name_any().into(),
             namespace: object.meta().namespace.clone().map(Into::into),
-            packed: lz4_flex::block::compress_prepend_size_with_dict(&text, &common.example).into(),
+            packed: lz4_flex::block::compress_prepend_size_with_dict(&text, &common.dictionary).into(),
             number: self.count.fetch_add(1, Ordering::Relaxed),
             common: Arc::clone(common),
             kind: PhantomData,
@@ -86,7 +86,7 @@ impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> CompressedObj
     /// Never: the JSON was serialized from the same type.
     #[must_use]
     pub fn unpack(&self) -> K {
-        let dictionary = &self.common.example;
+        let dictionary = &self.common.dictionary;
         let text = lz4_flex::block::decompress_size_prepended_with_dict(&self.packed, dictionary);
         let object = text.map(|text| serde_json::from_slice(&text));
         let object = object.expect("packed data decompresses");

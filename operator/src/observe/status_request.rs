@@ -36,7 +36,7 @@ pub(super) enum StatusError {
 
 impl StatusError {
     /// Converts a status request's error. If etcd demands a login and the login had timed out, reports the timeout.
-    pub(super) fn after_login(failed: EtcdCallError, login: LoginOutcome) -> Self {
+    pub(super) fn from_call_and_login(failed: EtcdCallError, login: LoginOutcome) -> Self {
         match (failed, login) {
             (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,
             (failed, _) => failed.into(),
@@ -64,11 +64,11 @@ mod tests {
 
     #[test]
     fn a_denial_after_a_slow_login_is_a_timeout_of_a_live_member() {
-        let denied = |login| StatusError::after_login(EtcdCallError::WantsLogin, login);
+        let denied = |login| StatusError::from_call_and_login(EtcdCallError::WantsLogin, login);
         assert_eq!(denied(LoginOutcome::Admitted), StatusError::LoginRequired);
         assert_eq!(denied(LoginOutcome::TimedOut), StatusError::LoginTimedOut);
         assert!(denied(LoginOutcome::TimedOut).is_login_failure());
         let silent = EtcdCallError::Undecided(STATUS_TIMEOUT);
-        assert!(!StatusError::after_login(silent, LoginOutcome::TimedOut).is_login_failure());
+        assert!(!StatusError::from_call_and_login(silent, LoginOutcome::TimedOut).is_login_failure());
     }
 }

@@ -265,7 +265,7 @@ impl Action {
     pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
         let name = |ordinal: u32| identity.member_name(ordinal);
         let mut text = String::new();
-        self.write_text(&mut text, &name).expect("writing to a String cannot fail");
+        self.write_description(&mut text, &name).expect("writing to a String cannot fail");
         text
     }
 
@@ -309,7 +309,7 @@ impl Action {
         }
     }
 
-    fn write_text(&self, f: &mut dyn fmt::Write, name: &dyn Fn(u32) -> String) -> fmt::Result {
+    fn write_description(&self, f: &mut dyn fmt::Write, name: &dyn Fn(u32) -> String) -> fmt::Result {
         let member = self.ordinal().map(name).unwrap_or_default();
         match self {
             Self::AddLearner { .. } => write!(f, "add member {member} as learner"),
@@ -373,6 +373,6 @@ impl Action {
 
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write_text(f, &|ordinal: u32| ordinal.to_string())
+        self.write_description(f, &|ordinal: u32| ordinal.to_string())
     }
 }

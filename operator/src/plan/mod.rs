@@ -164,8 +164,8 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         Some(plan) => {
             with_pod_repairs(plan, desired, observed, now).with_rule(names::RESTORE_IN_PLACE)
         }
-        None => match evacuate::desired_before_scale_to_zero(desired, observed) {
-            Some(first) => plan_by_membership(&first, observed, now),
+        None => match evacuate::postpone_scale_to_zero(desired, observed) {
+            Some(first) => plan_for_membership_state(&first, observed, now),
             None => plan_normal_operation(desired, observed, now),
         },
     };
@@ -187,27 +187,27 @@ fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Tim
 
 /// Plans normal operation. If an in-place restore is pending, its reason for waiting takes precedence.
 fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    let plan = plan_by_membership(desired, observed, now);
+    let plan = plan_for_membership_state(desired, observed, now);
     match restore::in_place::pending_restore_wait_reason(desired, observed) {
         Some(waiting) => Plan { waiting: Some(waiting), ..plan }.with_rule(names::RESTORE_IN_PLACE),
         None => plan,
     }
 }
 
-fn plan_by_membership(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_for_membership_state(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     match &observed.membership {
         Membership::Known { cluster_id, members } => {
             plan_known_membership(desired, observed, now, *cluster_id, members)
         }
         Membership::Unknown { why } => plan_without_quorum(desired, observed, now, why),
-        Membership::Withheld if desired.size > 0 => plan_login_required(desired, observed, now),
+        Membership::Withheld if desired.size > 0 => plan_without_etcd_login(desired, observed, now),
         Membership::Withheld => plan_without_quorum(desired, observed, now, LOGIN_REQUIRED_MESSAGE),
         Membership::NotAsked => plan_without_quorum(desired, observed, now, "no member is running"),
     }
 }
 
 /// Plans for a cluster whose membership cannot be read without etcd credentials. Only Kubernetes-side repairs are made.
-fn plan_login_required(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_without_etcd_login(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     Plan::wait(Waiting::LoginRequired)
         .with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
 }
@@ -241,7 +241,7 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::report_as_first_start(plan, desired, observed).with_rule(names::RECOVER);
+        return bootstrap::treat_outage_as_first_start(plan, desired, observed).with_rule(names::RECOVER);
     }
     if desired.size > 0 {
         let adoption = bootstrap::adopt_volumes::plan(desired, observed);
@@ -289,9 +289,9 @@ fn plan_known_membership(
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }
     let Some(cluster) = Cluster::from_membership(desired, observed, members) else {
-        return plan_unexpected_peer_urls(desired, observed, members);
+        return wait_for_peer_url_repair(desired, observed, members);
     };
-    if let Some(waiting) = recovery::recover::wait_for_recovery_status(&cluster) {
+    if let Some(waiting) = recovery::recover::wait_until_recovery_is_recorded(&cluster) {
         return Plan::wait(waiting);
     }
     let files = || {
@@ -339,7 +339,7 @@ fn plan_known_membership(
 
 /// Returns the plan for a cluster in which a member has an unexpected or duplicate peer URL. The plan only waits: it
 /// does not change the membership, and every member keeps its pod.
-fn plan_unexpected_peer_urls(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
+fn wait_for_peer_url_repair(desired: &Desired, observed: &Observed, members: &[Member]) -> Plan {
     let pod_of = |id| {
         let mut reports = observed.reports.iter();
         let found = reports.find(|(_, answer)| answer.as_ref().is_ok_and(|it| it.member_id == id));

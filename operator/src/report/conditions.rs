@@ -367,7 +367,7 @@ fn degraded_condition(
     if let Some(waiting @ Waiting::Restoring { fault, .. }) = &plan.waiting {
         return condition_from_waiting(DEGRADED, *fault, waiting);
     }
-    if has_unattributed_corruption(observed) {
+    if is_corrupt_member_unknown(observed) {
         return new_condition(DEGRADED, true, "DataCorrupt", CORRUPTION_MESSAGE);
     }
     if is_first_start(observed, plan) && !observed.membership.is_quorum_confirmed() {
@@ -440,7 +440,7 @@ fn degraded_during_bootstrap(observed: &Observed, plan: &Plan, now: Timestamp) -
 }
 
 /// Whether a `CORRUPT` alarm is raised, but the operator cannot tell which member is corrupt and so cannot replace it.
-fn has_unattributed_corruption(observed: &Observed) -> bool {
+fn is_corrupt_member_unknown(observed: &Observed) -> bool {
     let is_unclear =
         matches!(observed.corruption, CorruptionVerdict::NotAsked | CorruptionVerdict::Unclear);
     is_unclear && observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)

@@ -54,9 +54,12 @@ fn certificate_transition(
 }
 
 /// Builds the event for a changed condition. The event's reason depends on whether the condition is now `True`.
-fn transition_from_condition(is: &Condition, [bad, good]: [&str; 2]) -> Transition {
-    let fault = is.status != "True";
-    Transition::new(fault, if fault { bad } else { good }, &is.message)
+fn transition_from_condition(
+    condition: &Condition,
+    [fault_reason, normal_reason]: [&str; 2],
+) -> Transition {
+    let fault = condition.status != "True";
+    Transition::new(fault, if fault { fault_reason } else { normal_reason }, &condition.message)
 }
 
 fn expired_approval_transition(

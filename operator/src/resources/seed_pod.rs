@@ -105,7 +105,7 @@ impl InitialCluster {
     }
 
     /// Returns `CLUSTER_ID/PVC_UID`, the value of [`SEED_INPUTS_ANNOTATION`] that an up-to-date seed pod must have.
-    pub(crate) fn seed_inputs_key(&self, desired: &Desired, claim_uid: &str) -> String {
+    pub(crate) fn seed_inputs_annotation_value(&self, desired: &Desired, claim_uid: &str) -> String {
         format!("{:x}/{claim_uid}", self.cluster_id(&desired.identity))
     }
 }
@@ -125,7 +125,7 @@ pub(crate) fn seed_pod(
         }
     }
     metadata["annotations"][SEED_INPUTS_ANNOTATION] =
-        json!(cluster.seed_inputs_key(desired, claim_uid));
+        json!(cluster.seed_inputs_annotation_value(desired, claim_uid));
     metadata["annotations"][SEED_MEMBER_ANNOTATION] =
         json!(format!("{:x}", cluster.member_id(identity, ordinal)));
     // The user's init containers may read these, as well as the host name.

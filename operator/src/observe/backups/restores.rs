@@ -45,7 +45,7 @@ const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion = EtcdVersion { major: 3, minor:
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
 /// A safety backup that was created up to this long before a restore request still counts as that request's backup.
-const BACKUP_BEFORE_REQUEST_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
+const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
 const SKIP_BACKUP_SUFFIX: &str = "anyway";
@@ -268,7 +268,7 @@ impl RestoreResolver<'_> {
     ) -> (Option<RestoreView>, Option<RestoreRequest>) {
         let Some(id) = &observed.status.cluster_id else {
             let source = self.resolve_bootstrap_source().await;
-            return (source.map(|it| self.build_view(it, PreRestoreBackup::Done)), None);
+            return (source.map(|it| self.build_restore_view(it, PreRestoreBackup::Done)), None);
         };
         let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
         let parsed = value.and_then(|it| parse_restore_annotation(it, id));
@@ -285,17 +285,17 @@ impl RestoreResolver<'_> {
         let view = match self.resolve_in_place_restore(id, parsed, observed, (since, now)).await {
             Ok((source, first, reason)) => {
                 request.backup_reason = reason;
-                self.build_view(Ok(source), first)
+                self.build_restore_view(Ok(source), first)
             }
             Err(error) => {
                 request.is_source_unknown = matches!(error, RestoreSourceError::Transient(_));
-                self.build_view(Err(error), PreRestoreBackup::Done)
+                self.build_restore_view(Err(error), PreRestoreBackup::Done)
             }
         };
         (Some(view), Some(request))
     }
 
-    fn build_view(
+    fn build_restore_view(
         &self,
         source: Result<RestoreSource, RestoreSourceError>,
         first: PreRestoreBackup,
@@ -452,7 +452,7 @@ impl RestoreResolver<'_> {
         let made: Vec<BackupTimes> =
             known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
         let is_of_earlier_request =
-            created.is_none_or(|it| since.duration_since(it) > BACKUP_BEFORE_REQUEST_TOLERANCE);
+            created.is_none_or(|it| since.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
         let is_retry_due =
             created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
         Ok(match status.phase {

@@ -109,7 +109,7 @@ fn request_full_backup(
     let is_held = |latest: &LatestBackup| {
         latest.begun.is_some()
             || is_backup_request_fulfilled(backups, archiver)
-                && may_resume_from_latest(backups, latest, requested, now)
+                && may_resume_from_latest_backup(backups, latest, requested, now)
             || is_full_backup_backing_off(backups, latest, now)
     };
     if backups.latest.as_ref().is_some_and(is_held) {
@@ -123,7 +123,7 @@ fn request_full_backup(
 /// Whether the log archiver may still resume from the backup `latest`, and so needs no new one. True if the backup
 /// began at or after `requested`, the time of the archiver's request. Also true if the backup completed so recently
 /// that the archiver has not had time to become ready.
-fn may_resume_from_latest(
+fn may_resume_from_latest_backup(
     backups: &BackupsView,
     latest: &LatestBackup,
     requested: Timestamp,

@@ -31,12 +31,12 @@ pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot rea
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
-    if let Some(earlier) = bootstrap::wait_for_earlier_volumes(desired, observed) {
+    if let Some(earlier) = bootstrap::wait_for_leftover_pvc_decision(desired, observed) {
         return Some(Plan::wait(earlier));
     }
     let found = host.found.as_ref().map_err(Clone::clone);
     let checked =
-        found.and_then(|it| rejection_reason(desired, &host.endpoints, it).map_or(Ok(it), Err));
+        found.and_then(|it| join_blocker(desired, &host.endpoints, it).map_or(Ok(it), Err));
     Some(Plan::wait(match checked {
         Ok(it) => Waiting::Joining { cluster: it.id, others: comma_separated_names(&it.members) },
         Err(why) => Waiting::JoinRefused { endpoints: host.endpoints.join(", "), why },
@@ -51,7 +51,7 @@ fn member_name_or_id(member: &Member) -> String {
     if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() }
 }
 
-fn rejection_reason(
+fn join_blocker(
     desired: &Desired,
     endpoints: &[String],
     host: &JoinTargetCluster,

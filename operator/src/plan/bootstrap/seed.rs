@@ -196,7 +196,7 @@ impl SeedPlanner<'_> {
 
     fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let claim = self.undeleted_pvc(ordinal);
-        let inputs = claim.map(|it| self.cluster.seed_inputs_key(self.desired, &it.uid));
+        let inputs = claim.map(|it| self.cluster.seed_inputs_annotation_value(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 
@@ -236,7 +236,7 @@ impl SeedPlanner<'_> {
         }
         let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
-            Some(class) if may_be_wrong_class(class, wanted, why) => format!(
+            Some(class) if may_be_wrong_storage_class(class, wanted, why) => format!(
                 "pod {name}: {why}. PVC {claim_name} has the StorageClass {class}, which differs \
                  from the spec. If that class is wrong, delete the PVC"
             ),
@@ -249,7 +249,7 @@ impl SeedPlanner<'_> {
 }
 
 /// Whether the scheduler's message `why` is about volumes, and the spec names a StorageClass other than the PVC's `class`.
-fn may_be_wrong_class(class: &str, wanted: Option<&str>, why: &str) -> bool {
+fn may_be_wrong_storage_class(class: &str, wanted: Option<&str>, why: &str) -> bool {
     wanted.is_some_and(|it| it != class) && why.to_lowercase().contains("volume")
 }
 
@@ -266,7 +266,7 @@ fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use super::{may_be_wrong_class, unbound_claim_message};
+    use super::{may_be_wrong_storage_class, unbound_claim_message};
 
     #[test]
     fn an_unbound_pvc_is_reported_with_its_storage_class() {
@@ -276,8 +276,8 @@ mod tests {
         assert!(message(Some("fast")).starts_with(headline));
         assert!(message(None).contains("has no StorageClass"));
         assert_eq!(unbound_claim_message("data-0", Some("fast"), "Insufficient memory"), None);
-        assert!(may_be_wrong_class("typo", Some("fast"), why));
-        assert!(!may_be_wrong_class("typo", Some("fast"), "Insufficient memory"));
-        assert!(!may_be_wrong_class("standard", None, why));
+        assert!(may_be_wrong_storage_class("typo", Some("fast"), why));
+        assert!(!may_be_wrong_storage_class("typo", Some("fast"), "Insufficient memory"));
+        assert!(!may_be_wrong_storage_class("standard", None, why));
     }
 }

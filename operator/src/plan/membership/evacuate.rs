@@ -62,7 +62,7 @@ pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool 
 
 /// Postpones a scale-down to 0 while a member runs on a deleted PVC, because stopping would lose that member's data.
 /// Returns `desired` with its size set to the number of voters whose PVCs are intact (at least 1).
-pub(in crate::plan) fn desired_before_scale_to_zero(
+pub(in crate::plan) fn postpone_scale_to_zero(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Desired> {

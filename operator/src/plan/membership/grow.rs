@@ -43,7 +43,7 @@ pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp)
         if let Some(second) = add_second_learner(desired, cluster, now) {
             return RuleOutcome::Act(second);
         }
-        match try_promote(cluster, ordinal, member, now) {
+        match promote_learner_if_ready(cluster, ordinal, member, now) {
             RuleOutcome::Wait(waiting) => first_wait = first_wait.or(Some(waiting)),
             decided => return decided,
         }
@@ -51,7 +51,7 @@ pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp)
     first_wait.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
-fn try_promote(
+fn promote_learner_if_ready(
     cluster: &Cluster<'_>,
     ordinal: u32,
     member: &Member,

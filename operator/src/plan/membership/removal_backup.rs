@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Whether a backup must be taken before the external members are removed.
-fn needs_backup(desired: &Desired, observed: &Observed) -> bool {
+fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
     let is_joining = observed.status.guest && desired.size > 0;
     is_joining && observed.backups.is_some() && !observed.others.skips_backup
 }
@@ -19,7 +19,7 @@ fn needs_backup(desired: &Desired, observed: &Observed) -> bool {
 /// Whether the `remove-members` annotation names a current member, and its removal needs a backup.
 pub(crate) fn is_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
     let mut external = observed.recorded_external_members(&desired.identity);
-    needs_backup(desired, observed) && external.any(|it| observed.others.is_removal_approved(it))
+    needs_pre_removal_backup(desired, observed) && external.any(|it| observed.others.is_removal_approved(it))
 }
 
 fn backup_name(desired: &Desired, observed: &Observed) -> Option<String> {
@@ -44,7 +44,7 @@ pub(super) fn wait_for_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let backup = backup_name(desired, observed);
     let is_complete = backup.as_ref().and_then(|name| is_backup_complete(observed, name));
-    if !needs_backup(desired, observed) || is_complete == Some(true) {
+    if !needs_pre_removal_backup(desired, observed) || is_complete == Some(true) {
         return None;
     }
     let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());

@@ -70,7 +70,7 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
 pub(in crate::plan) fn restart_unusable_pod(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let unusable = cluster.members.iter().find_map(|(ordinal, member)| {
         let observed = cluster.observed;
-        if lacks_volume(observed, *ordinal, now) {
+        if will_never_get_volume(observed, *ordinal, now) {
             return restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone);
         }
         let pod = observed.pods.get(ordinal).filter(|pod| !pod.terminating)?;
@@ -96,14 +96,14 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
     now: Timestamp,
 ) -> Option<Action> {
     let mut pods = observed.pods.keys().filter(|_| desired.size > 0);
-    let ordinal = pods.find(|ordinal| lacks_volume(observed, **ordinal, now))?;
+    let ordinal = pods.find(|ordinal| will_never_get_volume(observed, **ordinal, now))?;
     restart::restart_pod_action(observed, *ordinal, RestartReason::VolumeGone)
 }
 
 /// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after the pod was
 /// scheduled. The StatefulSet controller repairs neither case for an existing pod. Always false if the member responds:
 /// the pod is then running, even if the kubelet has not reported that yet.
-fn lacks_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
+fn will_never_get_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
     let has_no_volume = |pod| claim.is_none_or(|claim| was_recreated_after_scheduling(claim, pod));

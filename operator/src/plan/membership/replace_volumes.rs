@@ -25,7 +25,7 @@ pub(in crate::plan) fn replace_outdated_volumes(
     now: Timestamp,
 ) -> RuleOutcome {
     let Cluster { desired, observed, .. } = *cluster;
-    if let Some(action) = remove_learner_with_withdrawn_class(cluster) {
+    if let Some(action) = remove_learner_on_old_storage_class(cluster) {
         return RuleOutcome::Act(action);
     }
     if !is_replacement_needed(cluster) || cluster.gate.unhealthy_voters().next().is_some() {
@@ -37,7 +37,7 @@ pub(in crate::plan) fn replace_outdated_volumes(
         return waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait);
     }
     if volumes::is_claim_template_outdated(desired, observed) {
-        return wait_until(cluster, "the StatefulSet has the new volume claim template".to_owned());
+        return postpone_replacement(cluster, "the StatefulSet has the new volume claim template".to_owned());
     }
     let is_complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
     let has_spare = cluster.voter_count() == desired.size + 1;
@@ -47,7 +47,7 @@ pub(in crate::plan) fn replace_outdated_volumes(
         return RuleOutcome::Settled;
     }
     match rollout::disruption_blocker(cluster) {
-        Some(why) => wait_until(cluster, why),
+        Some(why) => postpone_replacement(cluster, why),
         None if has_spare => remove_next_member(cluster),
         None => steps::add_learner(cluster),
     }
@@ -94,11 +94,11 @@ fn is_replacement_needed(cluster: &Cluster<'_>) -> bool {
 }
 
 /// Removes a learner that waits for a volume of a StorageClass that the user no longer asks for.
-fn remove_learner_with_withdrawn_class(cluster: &Cluster<'_>) -> Option<Action> {
+fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> {
     let Cluster { desired, observed, .. } = *cluster;
     let (ordinal, learner) = cluster.learners().find(|(ordinal, learner)| {
         let claim = observed.claims.get(ordinal).filter(|_| !learner.has_started());
-        claim.is_some_and(|it| volumes::is_unbound_and_superseded(desired, observed, it))
+        claim.is_some_and(|it| volumes::is_unbound_with_old_class(desired, observed, it))
     })?;
     Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
 }
@@ -129,7 +129,7 @@ fn remove_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let next = outdated_voters(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
     let Some((ordinal, member)) = next else { return RuleOutcome::Settled };
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-        return wait_until(cluster, refusal.to_string());
+        return postpone_replacement(cluster, refusal.to_string());
     }
     if is_follower(member) {
         let why = RemovalReason::VolumeOutdated;
@@ -137,9 +137,9 @@ fn remove_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
     }
     let why = "another voter can take over leadership".to_owned();
     let transfer = steps::transfer_leadership(cluster, ordinal, member.id);
-    transfer.map_or_else(|| wait_until(cluster, why), RuleOutcome::Act)
+    transfer.map_or_else(|| postpone_replacement(cluster, why), RuleOutcome::Act)
 }
 
-fn wait_until(cluster: &Cluster<'_>, why: String) -> RuleOutcome {
+fn postpone_replacement(cluster: &Cluster<'_>, why: String) -> RuleOutcome {
     RuleOutcome::Wait(Waiting::VolumeReplacement { left: outdated_voters(cluster).count(), why })
 }

@@ -143,7 +143,7 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
                 let Cluster { desired, observed, .. } = cluster;
                 **ordinal < desired.size
                     && (!pod.is_some_and(|pod| is_claim_unused(claim, pod))
-                        || outdated_volumes::is_unbound_and_superseded(desired, observed, claim))
+                        || outdated_volumes::is_unbound_with_old_class(desired, observed, claim))
             } else {
                 pod.is_none_or(|pod| pod.terminating)
             }

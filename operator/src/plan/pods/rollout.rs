@@ -156,7 +156,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
         return RuleOutcome::Settled;
     }
     let wait = |why| {
-        RuleOutcome::Wait(waiting_with_rollout_progress(cluster, outdated.len(), ordinal, why))
+        RuleOutcome::Wait(rollout_wait_reason(cluster, outdated.len(), ordinal, why))
     };
     if !is_asked(&(ordinal, member)) {
         let what = describe_rollout(template::version_change(desired, cluster.observed).as_ref());
@@ -290,7 +290,7 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     })
 }
 
-fn waiting_with_rollout_progress(
+fn rollout_wait_reason(
     cluster: &Cluster<'_>,
     outdated: usize,
     next: u32,

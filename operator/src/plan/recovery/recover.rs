@@ -139,7 +139,7 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     plan.replicas = Some(replicas.max(ordinal + 1));
     plan.action = retain_other_volumes(desired, observed, ordinal)
         .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
-        .or_else(|| restart_pre_recovery_member(observed, ordinal));
+        .or_else(|| restart_dropped_member_pod(observed, ordinal));
     Some(plan)
 }
 
@@ -194,7 +194,7 @@ fn restart_with_force_new_cluster(
 /// During a quorum recovery, restarts a pod that still runs one of the dropped members. Those members could otherwise
 /// regain a majority and accept writes that would later be lost. etcd cannot start in the new pod, which has no
 /// configuration file until its member is added again.
-fn restart_pre_recovery_member(observed: &Observed, survivor: u32) -> Option<Action> {
+fn restart_dropped_member_pod(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
         let claim = observed.claims.get(ordinal);
@@ -206,7 +206,7 @@ fn restart_pre_recovery_member(observed: &Observed, survivor: u32) -> Option<Act
 
 /// Returns a reason to wait until the counter `status.recoveries` includes the quorum recovery in progress. Raising
 /// that counter uses up the user's approval, so that the approval cannot start a second recovery.
-pub(in crate::plan) fn wait_for_recovery_status(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn wait_until_recovery_is_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ordinal, _, recovery) = recovery_survivor(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     let member = cluster.desired.identity.member_name(ordinal);

@@ -45,7 +45,7 @@ pub(in crate::plan) fn plan(
         // The next status write records the new cluster ID, which completes the restore.
         return Some(restoring());
     }
-    let lost = || lost_data::wait_for_new_request(desired, observed);
+    let lost = || lost_data::wait_for_restore_retry_request(desired, observed);
     if has_member_0_been_restored(&desired.identity, observed) {
         let reverted = abort::plan(desired, observed);
         let start = || start_restored_member(desired, observed, now);

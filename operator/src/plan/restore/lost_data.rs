@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Returns a waiting plan if the restored data is lost and the user has not requested another attempt.
-pub(in crate::plan) fn wait_for_new_request(
+pub(in crate::plan) fn wait_for_restore_retry_request(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Plan> {

@@ -58,7 +58,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     if let Some(record) = record_restored_cluster(desired, observed) {
         return record;
     }
-    if let Some(earlier) = bootstrap::wait_for_earlier_volumes(desired, observed) {
+    if let Some(earlier) = bootstrap::wait_for_leftover_pvc_decision(desired, observed) {
         return Plan::wait(earlier);
     }
     let Some(view) = view else { return Plan::default() };

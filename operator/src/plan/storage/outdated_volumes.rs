@@ -18,11 +18,11 @@ fn is_replacement_allowed(desired: &Desired) -> bool {
 
 /// Whether `claim` must be replaced to match the spec.
 pub(in crate::plan) fn is_outdated(desired: &Desired, claim: &ClaimView) -> bool {
-    is_changing_class(desired, claim) || is_oversized(desired, claim)
+    needs_storage_class_change(desired, claim) || is_oversized(desired, claim)
 }
 
 /// Whether `claim` must be replaced with a PVC of another StorageClass.
-pub(in crate::plan) fn is_changing_class(desired: &Desired, claim: &ClaimView) -> bool {
+pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &ClaimView) -> bool {
     claim.class.is_some() && desired.storage_class.is_some() && has_other_class(desired, claim)
 }
 
@@ -37,13 +37,13 @@ fn has_other_class(desired: &Desired, claim: &ClaimView) -> bool {
 fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
     let exceeds_spec = |size: &Quantity| quantity::is_less(&desired.storage_size, size);
     let largest = desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION);
-    may_change_size(desired, claim)
+    may_replace_for_size(desired, claim)
         && largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
         && claim.requested.as_ref().is_some_and(exceeds_spec)
         && claim.capacity.as_ref().is_none_or(exceeds_spec)
 }
 
-fn may_change_size(desired: &Desired, claim: &ClaimView) -> bool {
+fn may_replace_for_size(desired: &Desired, claim: &ClaimView) -> bool {
     is_replacement_allowed(desired)
         && originally_requested_class_and_size(claim)
             .is_none_or(|(_, size)| size != desired.storage_size.0)
@@ -59,7 +59,7 @@ fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
 }
 
 /// Volumes shrink only if the database uses at most this percentage of the new quota, which leaves it room to grow.
-const MAX_QUOTA_PERCENT: i128 = 80;
+const MAX_QUOTA_PERCENT_FOR_SHRINK: i128 = 80;
 
 /// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.
 pub(in crate::plan) fn database_size_if_too_large(
@@ -71,7 +71,7 @@ pub(in crate::plan) fn database_size_if_too_large(
     let options = &desired.options;
     // etcd needs room for a second copy when it defragments or receives a snapshot.
     let quota = database_capacity_bytes(volume - extra_wal_bytes(&options.flags)) / 2;
-    let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_PERCENT;
+    let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_PERCENT_FOR_SHRINK;
     (!fits && has_oversized_claim(desired, observed)).then_some(largest)
 }
 
@@ -88,7 +88,7 @@ fn claim_template(observed: &Observed) -> Option<&ClaimView> {
 /// Whether the StatefulSet's volume claim template would create PVCs other than those that the spec asks for.
 pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &Observed) -> bool {
     claim_template(observed).is_some_and(|template| {
-        let size = template.requested.as_ref().filter(|_| may_change_size(desired, template));
+        let size = template.requested.as_ref().filter(|_| may_replace_for_size(desired, template));
         desired.storage_class.is_some() && has_other_class(desired, template)
             || size.is_some_and(|size| quantity::is_less(size, &desired.storage_size))
             || is_oversized(desired, template) && can_shrink(desired, observed)
@@ -112,7 +112,7 @@ pub(in crate::plan) fn is_storage_class_change_reverted(
 
 /// Whether `claim` is unbound and has a StorageClass that neither the spec nor the volume claim template names any
 /// more. Such a PVC has no data, and may never be bound.
-pub(in crate::plan) fn is_unbound_and_superseded(
+pub(in crate::plan) fn is_unbound_with_old_class(
     desired: &Desired,
     observed: &Observed,
     claim: &ClaimView,

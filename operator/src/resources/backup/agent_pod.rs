@@ -123,7 +123,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
     }
     let own_labels = [(BACKUP_LABEL, name), (CLUSTER_LABEL, cluster.name.as_str())];
     let labels = agent_labels("etcd-backup", &cluster.name, own_labels);
-    let labels = template::labels_for_pod_beside_members(from.template, labels, &cluster.labels());
+    let labels = template::labels_distinct_from_members(from.template, labels, &cluster.labels());
     let mut pod = json!({
         "apiVersion": "v1",
         "kind": "Pod",
@@ -206,7 +206,7 @@ pub fn restore_pod(
     push_to_array(&mut spec["volumes"], json!({"name": "data", "persistentVolumeClaim": claim}));
     spec["initContainers"] = match from.is_data_dir {
         true => {
-            let copy = copy_container(image, from, template::agent_resources(&resources));
+            let copy = data_dir_copy_container(image, from, template::agent_resources(&resources));
             json!([copy, etcd_sidecar_container(desired, from.size), fetch])
         }
         false => json!([fetch]),
@@ -219,7 +219,7 @@ pub fn restore_pod(
 
 /// Renders the container that copies an etcd data directory into the pod's scratch volume. etcd modifies any directory
 /// that it opens, so the restore must work on a copy to leave the original intact.
-fn copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value {
+fn data_dir_copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value {
     let store = json!(from.store).to_string();
     let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &from.backup]);
     let mut copy = agent_container(image, &arguments, &from.store, resources);

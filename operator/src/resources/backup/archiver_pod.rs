@@ -113,7 +113,7 @@ fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<
     if let Some(fields) = spec.as_object_mut().filter(|_| apart.is_some()) {
         fields.remove("readinessGates");
     }
-    apart.unwrap_or_else(|| template::labels_for_pod_beside_members(pod, own, &member))
+    apart.unwrap_or_else(|| template::labels_distinct_from_members(pod, own, &member))
 }
 
 fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
@@ -125,7 +125,7 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels =
-        template::labels_for_pod_beside_members(&desired.pod_template, own, &identity.labels());
+        template::labels_distinct_from_members(&desired.pod_template, own, &identity.labels());
     labels.keys().find(|key| pod["metadata"]["labels"][key].is_null())?;
     let mut pod = pod.clone();
     for (key, value) in labels {
@@ -137,8 +137,8 @@ pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> 
     Some(pod)
 }
 
-fn remove_staging_volume_entry(named: &mut Value) {
-    if let Value::Array(items) = named {
+fn remove_staging_volume_entry(list: &mut Value) {
+    if let Value::Array(items) = list {
         items.retain(|it| it["name"] != "staging");
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
 /// Of the user's pod labels, keeps only those that a service mesh or admission policy may require. A label such as
 /// `app` could make the user's PodDisruptionBudget count the pod as an unready member, which blocks drains. Labels that
 /// the members' anti-affinity selects are dropped too, so that the pod can share a node with a member.
-pub(super) fn labels_for_pod_beside_members(
+pub(super) fn labels_distinct_from_members(
     template: &PodTemplate,
     own: Labels,
     member: &Labels,
@@ -88,7 +88,7 @@ pub(super) fn labels_for_ready_pod(
     own: Labels,
     member: &Labels,
 ) -> Option<Labels> {
-    let beside = labels_for_pod_beside_members(template, own.clone(), member);
+    let beside = labels_distinct_from_members(template, own.clone(), member);
     let mut apart = beside.clone();
     apart.retain(|key, _| key != INSTANCE_LABEL && (own.contains_key(key) || is_mesh_label(key)));
     let selected = selector_match_counter(template, member);
