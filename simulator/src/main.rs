@@ -25,7 +25,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a simulated Kubernetes cluster with the etcd operator and an S3 bucket, to try them with kubectl.
+    /// Try the etcd operator with kubectl, in a simulated Kubernetes cluster that includes an S3 bucket.
     Playground(PlaygroundArgs),
     /// Run a simulated Kubernetes cluster in real time, for use with kubectl and operators.
     Serve(ServeArgs),

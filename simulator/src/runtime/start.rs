@@ -53,8 +53,8 @@ impl RuntimeState {
             }
             Some(ImageSubstitute::Prepares(_)) if has_data => {
                 return Err(failed(
-                    "not modelled: mounting a PersistentVolume in a container whose \
-                    image the simulator replaces with a script",
+                    "not modelled: mounting a PersistentVolume in a container that runs \
+                    a simulated substitute instead of its real image",
                 ));
             }
             Some(ImageSubstitute::Prepares(images)) => images.start(start)?,

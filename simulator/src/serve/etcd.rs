@@ -28,8 +28,8 @@ pub struct StandaloneEtcdSpec {
 /// The error for a string that is not a valid [`StandaloneEtcdSpec`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cannot parse {0:?} as an etcd cluster: use SIZE or SIZE@VERSION, for example 3@3.5.21, \
-     with 1 to {MAX_STANDALONE_MEMBERS} members"
+    "cannot parse {0:?} as SIZE or SIZE@VERSION (for example 3@3.5.21). \
+     The etcd cluster must have 1 to {MAX_STANDALONE_MEMBERS} members"
 )]
 pub struct ParseClusterSpecError(String);
 

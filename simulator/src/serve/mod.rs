@@ -171,7 +171,7 @@ Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
     for (spec, urls) in &clusters.endpoints {
         writeln!(
             out,
-            "A standalone cluster with {spec} is also running:\n\n  export ETCDCTL_ENDPOINTS={}\n",
+            "A cluster with {spec} is also running, outside Kubernetes:\n\n  export ETCDCTL_ENDPOINTS={}\n",
             urls.join(",")
         )?;
     }

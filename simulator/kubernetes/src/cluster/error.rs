@@ -22,8 +22,8 @@ pub enum ClusterError {
     MissingKind,
     /// The cluster does not serve an object's kind.
     #[error(
-        "the cluster has no kind {kind:?} in apiVersion {api_version:?}; for a custom kind, apply \
-         its CRD first. A built-in kind may be missing because the simulator does not model it"
+        "the cluster has no kind {kind:?} in apiVersion {api_version:?}. If it is a custom kind, apply \
+         its CRD first. If it is a built-in kind, the simulator does not model it in that apiVersion"
     )]
     UnknownKind { api_version: String, kind: String },
     /// The API server rejected an object.

@@ -88,8 +88,8 @@ impl Default for ControlPlaneOptions {
             places: ClusterTopology::default(),
             workers: WorkerOptions::default(),
             sign: |_, _, _| {
-                Err("not modelled: issuing cert-manager certificates, unless \
-                `ControlPlaneOptions::sign` is set"
+                Err("not modelled: issuing cert-manager certificates without a signing function; \
+                set `ControlPlaneOptions::sign`"
                     .to_owned())
             },
         }

@@ -218,7 +218,7 @@ fn projected_volume(
             Volume::Files(files) => all.extend(files),
             _ => {
                 return Err(MountCause::NotModelled(
-                    "a projected volume with a source that does not provide files".to_owned(),
+                    "a projected volume with an unsupported kind of source".to_owned(),
                 ));
             }
         }

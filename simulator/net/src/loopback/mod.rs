@@ -60,8 +60,8 @@ impl LoopbackNet {
             Some((range, claim))
         });
         let Some((range, claim)) = claimed else {
-            let text = "find a free 127.X.0.0/16 loopback range: every range is in use or unavailable. Linux has these \
-                 addresses by default; other systems have only 127.0.0.1";
+            let text = "no 127.X.0.0/16 loopback range is available. Either all ranges are in use, or this \
+                 machine has only 127.0.0.1, which is the default on systems other than Linux";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         Ok(Self::new(host_addresses(range), Some(claim), trace))

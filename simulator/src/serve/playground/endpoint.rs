@@ -124,7 +124,8 @@ fn may_come_from_web_page(headers: &HeaderMap) -> bool {
 /// pods. Without the warning, any other pod would fail with no explanation.
 fn add_unsupported_pod_warning(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
-        "299 - \"pods in the playground can run only etcd and backup agents; {ETCD_SHELL_COMMAND_HINT}\""
+        "299 - \"pods in the playground can run only etcd and the operator's backup and restore commands; \
+         {ETCD_SHELL_COMMAND_HINT}\""
     );
     if response.status() == StatusCode::CREATED
         && let Ok(warning) = HeaderValue::try_from(warning)

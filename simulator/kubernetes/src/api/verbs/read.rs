@@ -150,7 +150,7 @@ impl ApiServer {
         }
         let source = self.logs.as_ref().ok_or_else(|| {
             ApiError::not_modelled(
-                "pods/log, because this simulated cluster keeps no container logs",
+                "reading a pod's log, because this simulated cluster keeps no container logs",
             )
         })?;
         if call.query.is_flag_true("follow") {

@@ -40,15 +40,15 @@ pub enum RestartFailure {
     )]
     NeverSettled { last_writes: Vec<String> },
     /// The controller, a task or a step panicked.
-    #[error("the controller, a spawned task or a test step {message}")]
+    #[error("the controller (or a spawned task or test step) {message}")]
     Panicked { message: String },
     /// The test's setup (step 0) or a later step timed out. The limit is ten times `RestartCheck::quiet_period`.
-    #[error("{} never finished", step_name(*.step))]
+    #[error("{} never finished (the time limit is ten times `RestartCheck::quiet_period`)", step_name(*.step))]
     StepTimedOut { step: usize },
     /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.
     #[error(
-        "the simulated cluster does not support these requests or features (for a custom \
-         resource, apply its CRD in the setup):{}", format_request_list(.what)
+        "the simulated cluster does not support the requests or features below. If one of them \
+         uses a custom resource, apply the CRD in the setup:{}", format_request_list(.what)
     )]
     NotServed { what: Vec<String> },
     /// The controller's future completed.
@@ -73,8 +73,10 @@ impl From<RestartFailure> for RestartError {
 impl fmt::Display for RestartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.restart {
-            Some((number, write)) => write!(f, "with a restart after write {number} ({write}), ")?,
-            None => write!(f, "without a restart, ")?,
+            Some((number, write)) => {
+                write!(f, "the check failed with a restart after write {number} ({write}): ")?;
+            }
+            None => write!(f, "the check failed without a restart: ")?,
         }
         write!(f, "{}", self.failure)
     }
