@@ -119,7 +119,7 @@ impl Hosts {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Ends a killed host's run by aborting the tasks spawned directly on it. Later tasks belong to a new [`Boot`].
+    /// Aborts the tasks spawned directly on a killed host. Tasks spawned later belong to the host's next [`Boot`].
     pub(super) fn end_boot(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();

@@ -135,7 +135,7 @@ impl SimRuntime {
         self
     }
 
-    /// Makes containers with `image`, of any tag, behave as `with` says. Used for images that are not simulated.
+    /// Runs `with` in place of `image`, whatever the tag. Use this for images that the simulator lacks.
     pub fn register_image_substitute(&self, image: &str, with: ImageSubstitute) {
         self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), with);
     }

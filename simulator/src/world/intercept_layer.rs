@@ -182,7 +182,7 @@ where
     Ok(Response::builder().header("content-type", kind).body(body)?)
 }
 
-/// Kills the calling process and never returns.
+/// Kills the simulated process that made the intercepted call. Never returns.
 async fn kill_caller<T>(die: &KillCallback) -> T {
     die();
     std::future::pending().await

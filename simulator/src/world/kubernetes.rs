@@ -187,9 +187,9 @@ impl World {
     }
 }
 
-/// Returns the operator's CRDs. Also makes the CEL parser build its global tables, by installing the CRDs in a
-/// temporary API server. Otherwise only the process's first simulation would build the tables, and so could differ from
-/// later ones.
+/// Returns the operator's CRDs, after installing them in a throwaway API server to initialize the CEL parser. The
+/// parser builds its global tables once per process. If that happened inside the first simulation, that simulation
+/// could differ from later ones with the same seed.
 fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     let mut server = ApiServer::new_at_time(0, Timestamp::UNIX_EPOCH);

@@ -50,7 +50,7 @@ impl HttpHandlerSlot {
     }
 }
 
-/// Returns a channel that simulates SIGTERM: sending `true` completes the future, which tells the process to stop.
+/// Simulates SIGTERM. The returned `ShutdownSignal` completes once `true` is sent on the returned sender.
 pub(super) fn shutdown_channel() -> (watch::Sender<bool>, ShutdownSignal) {
     let (sender, mut receiver) = watch::channel(false);
     let stop = async move {

@@ -13,7 +13,7 @@ use crate::{
     runtime::{EtcdImages, SimRuntime},
 };
 
-/// A [`World`] whose pods run simulated etcd members and the operator's agents.
+/// A [`World`] (a simulated Kubernetes cluster) whose pods run simulated etcd and the real backup and restore code.
 #[derive(Clone)]
 pub struct SimWorld {
     /// The Kubernetes cluster and its network.
@@ -25,7 +25,7 @@ pub struct SimWorld {
 }
 
 impl SimWorld {
-    /// Sets the interceptor for all agent pods (not the operator itself). Only the first call has an effect.
+    /// Sets the interceptor that injects faults into the calls of backup and restore pods. Only the first one is kept.
     pub fn set_agent_interceptor(&self, interceptor: Arc<dyn Interceptor>) {
         let _ = self.agents.set(interceptor);
     }

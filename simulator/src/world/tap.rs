@@ -22,7 +22,7 @@ pub struct ClientInstrumentation {
 }
 
 impl ClientInstrumentation {
-    /// Creates a wrapper for one process's clients. `die` must kill that process; it runs when `interceptor` says so.
+    /// Creates a wrapper for one process's clients. Calls `die` when `interceptor` decides to kill it.
     pub fn new(
         counter: CallCounter,
         interceptor: Arc<dyn Interceptor>,

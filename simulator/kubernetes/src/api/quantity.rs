@@ -128,8 +128,8 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides `number` by `factor` as often as it divides evenly, but at most `most` times. Returns the quotient and the
-/// number of divisions. Special case: 0 returns `(0, 3)`, because index 3 of `DECIMAL_SUFFIXES` is the empty suffix.
+/// Divides `number` by `factor` while there is no remainder, at most `most` times. Returns the quotient and the
+/// division count, which selects a unit suffix. For 0 the count is 3: "no suffix" in `DECIMAL_SUFFIXES`.
 fn divide_while_exact(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);

@@ -40,7 +40,7 @@ impl Registry {
         built_ins().iter().chain(custom.map(|version| &version.resource))
     }
 
-    /// Returns each resource once, in its storage version. Skips views of another resource (`events.k8s.io`).
+    /// Returns each resource once, in its storage version. Skips aliases, such as the Events of `events.k8s.io`.
     pub(super) fn storage_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();

@@ -81,8 +81,8 @@ pub(super) struct IdleRuntime {
     container_count: u64,
 }
 
-/// Runs the task that makes short-lived containers, such as init containers, exit after they start. The runtime cannot
-/// do this: it would need the pod's spec, but the API server is locked while a kubelet calls the runtime.
+/// Each time a container starts, ends the containers that should exit at once, such as init containers. This is a
+/// separate task because it reads pods from the API server, which is locked while a kubelet starts a container.
 pub(super) async fn run_containers(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mutex<IdleRuntime>>) {
     let started = Arc::clone(&runtime.lock().started);
     loop {

@@ -112,8 +112,8 @@ impl Cluster {
         self.inject(all_watches(resource), Effect::Stall)
     }
 
-    /// Expires the resource versions of `resource`. Open watches end with `410 Expired` and lose the events that were
-    /// held back, and so does a watch that resumes from an earlier version. The controller has to list again.
+    /// Forces the controller to list `resource` again. Open watches end with `410 Expired`, and any stalled events are
+    /// lost. A new watch that resumes from an earlier `resourceVersion` gets the same error.
     pub fn expire_watches(&self, resource: &str) -> Fault {
         let revision = self.server.api.lock().revision();
         self.inject(all_watches(resource), Effect::Expire { revision })
@@ -182,7 +182,7 @@ impl FaultTable {
         Fault { table: self.clone(), index }
     }
 
-    /// Triggers the oldest fault that matches `call` and for which `select` returns `Some`, and returns that value.
+    /// Counts one hit on the oldest fault that matches `call` and that `select` accepts. Returns `select`'s result.
     fn fire<T>(&self, call: &ApiRequest, select: impl Fn(usize, Effect) -> Option<T>) -> Option<T> {
         let mut chosen = None;
         // Counters do not concern the watches, so this reports no change.
@@ -223,7 +223,7 @@ impl FaultTable {
         self.fire(call, |_, effect| (effect == Effect::LoseReply).then_some(())).is_some()
     }
 
-    /// Wraps a watch stream so that faults affect it, even later ones. `from` is the revision that it resumes from.
+    /// Wraps a watch stream so that current and future faults affect it. `from` is the watch's starting revision.
     pub(super) fn apply_to_watch(
         &self,
         call: &ApiRequest,
@@ -257,7 +257,7 @@ struct FaultyWatch {
 }
 
 impl FaultyWatch {
-    /// Returns the next events, an error that ends the watch, or `None` if the API server has ended it.
+    /// Waits for the next watch events, or for an injected error. Returns `None` once the API server ends the watch.
     async fn next_lines(&mut self) -> Option<Result<Bytes, ApiError>> {
         let mut faults = self.table.0.subscribe();
         let mut held = Vec::new();

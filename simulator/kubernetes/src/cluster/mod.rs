@@ -41,7 +41,7 @@ use crate::{
     },
 };
 
-/// How far a new cluster is backdated, so that its nodes and default ServiceAccounts exist when the test begins.
+/// How long ago a new cluster appears to have started, so that its Nodes and default ServiceAccounts already exist.
 const INITIAL_AGE: SignedDuration = SignedDuration::from_secs(1);
 const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many lines of recent activity a failed wait shows.

@@ -209,7 +209,7 @@ impl Server {
         })
     }
 
-    /// Passes a controller's request to the API server. Returns `None` if the controller is dead before the reply.
+    /// Passes a controller's request to the API server. Returns `None` if a `RestartCheck` has killed the controller.
     fn handle(&self, caller: &Caller, call: &ApiRequest, request: &Request) -> Option<ApiResponse> {
         let is_killed = || caller.process().is_some_and(Process::is_killed);
         // One lock covers the check, the write and the kill, so that no second write gets in between.

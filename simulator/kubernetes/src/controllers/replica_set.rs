@@ -72,7 +72,8 @@ impl Controller for ReplicaSetController {
     }
 }
 
-/// Deletes `excess` pods. Among equally healthy pods, prefers a low deletion cost, then a crowded node.
+/// Deletes `excess` pods, least healthy first. Ties go to the lowest `pod-deletion-cost`, then to the pod whose node
+/// runs the most pods of the same Deployment.
 fn delete_excess_pods(
     cluster: &mut ControllerClient,
     set: &Value,

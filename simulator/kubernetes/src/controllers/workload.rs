@@ -16,7 +16,7 @@ use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 /// `parallelism` must not exhaust the simulator's memory.
 const MAX_ACTIVE_PODS: i64 = 256;
 
-/// Returns the workloads to reconcile after a change: the changed object's controller, or those that could adopt it.
+/// Returns the workloads to reconcile after `change`: the object's owner or, for an orphan, those that select it.
 pub(super) fn owners_to_reconcile(
     change: &ObjectChange,
     api: &ApiServer,
@@ -41,8 +41,8 @@ fn is_selected_by(object: &Value, owner: &Value) -> bool {
     selects(&owner["spec"]["selector"], &object["metadata"]["labels"])
 }
 
-/// Returns the `candidates` that `owner` controls. First adopts the orphans that its selector matches, and releases
-/// the dependents that it no longer matches. `prepare` edits an orphan as part of its adoption.
+/// Adopts the orphans among `candidates` that match the selector of `owner`, and releases dependents that no longer
+/// match. Returns the candidates that `owner` then controls. `prepare` edits each orphan before it is adopted.
 pub(super) fn claim_dependents(
     cluster: &mut ControllerClient,
     owner: &Value,

@@ -22,8 +22,8 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Checks whether a retry at `now` must still wait, after a failure at the time `failed`. If so, returns the full
-    /// back-off delay, counted from `failed`. Returns `None` if the retry may start.
+    /// Returns the full back-off delay if that much time has not yet passed since `failed`. Returns `None` if the retry
+    /// may start.
     #[must_use]
     pub fn delay_if_backing_off(
         &self,
@@ -34,7 +34,7 @@ impl Backoff {
         (now.duration_since(failed) < entry.pause).then_some(entry.pause)
     }
 
-    /// Records that a failure from the time `failed` is being retried at `now`. This lengthens the next back-off delay.
+    /// Records a retry at `now` of an attempt that failed at `failed`. This lengthens the next back-off delay.
     pub fn record_retry(&mut self, failed: Timestamp, now: Timestamp) {
         let doubled = |entry: &BackoffEntry| (entry.pause * 2).min(MAX_BACKOFF_DELAY);
         let pause = self.unexpired_entry(failed).map_or(INITIAL_BACKOFF_DELAY, doubled);

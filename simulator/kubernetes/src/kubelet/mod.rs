@@ -314,7 +314,7 @@ impl Kubelets {
         });
     }
 
-    /// Calls `work` with the state of one pod on its kubelet (the pod worker, created if needed), then reschedules it.
+    /// Runs `work` on the [`PodWorker`] at `location`, creating it if needed. Then schedules the worker's next step.
     fn with_pod_worker(
         &mut self,
         api: &mut ApiServer,
@@ -369,7 +369,7 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
 }
 
-/// Whether `change` can be ignored because `worker` already has that pod version, as after its own status update.
+/// Whether `worker` already has the pod's `resourceVersion` from `change`, for example because it made the change.
 fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]

@@ -215,7 +215,7 @@ impl PodWorker {
         }
     }
 
-    /// Schedules the start of the next init container or, after the last one, of each regular container in turn.
+    /// Schedules the next init container to start. If all init containers are done, schedules the regular containers.
     pub(super) fn schedule_container_starts(&mut self, context: &mut PodContext) {
         let (mut at, runnable) = (context.now(), self.runnable_containers());
         for container in &mut self.containers[runnable] {

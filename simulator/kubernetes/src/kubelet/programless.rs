@@ -1,5 +1,5 @@
-//! Adapts a pod to a container runtime that runs no programs. Probes, hooks, host networking and the contents of
-//! volumes matter only to a program, so the kubelet accepts the kinds that it does not model.
+//! Simplifies pod specs for a container runtime that runs no programs. Without a program, unsupported probes, hooks,
+//! volume types and host networking make no difference, so they are replaced or removed instead of being rejected.
 
 use std::sync::Arc;
 

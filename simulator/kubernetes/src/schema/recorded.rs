@@ -26,9 +26,9 @@ fn scenario_type_schema(scenario: &Value) -> TypeSchema {
     }
 }
 
-/// Builds the field manager with which to replay the recorded request `step`. Its timestamp is the one that the real
-/// server recorded. A request that changed nothing must not write a timestamp, so it gets a far-future one that would
-/// make the test fail if written.
+/// Builds the field manager for replaying the recorded request `step`, with the timestamp that the real server wrote.
+/// If the request changed nothing, the simulator must not write a timestamp. The manager then gets a time far in the
+/// future, so that the test fails if that time is written.
 fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };

@@ -204,7 +204,7 @@ impl Net for LoopbackNet {
     }
 }
 
-/// Connects from the source address `own`, so that the peer can identify the calling host.
+/// Connects from `own`, so that the peer can identify the calling host.
 async fn connect_from(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::new(own, 0))?;

@@ -39,7 +39,8 @@ impl InFlightTracker {
         self.0.entry(source_and_destination(packet, segment)).or_insert(fresh).next = next;
     }
 
-    /// Records an arriving packet. Returns `false` if no reply can follow: it is a pure ACK that unblocks no sender.
+    /// Records an arriving packet, and returns whether its receiver may now have packets to send. This is false only
+    /// for a pure ACK whose receiver was not blocked by a full TCP window.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = source_and_destination(packet, segment);

@@ -21,7 +21,6 @@ fn has_no_latency(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if is_pure_ack(segment))
 }
 
-/// A (source, destination) address pair.
 type SourceAndDestination = (IpAddr, IpAddr);
 
 /// The range of one-way packet latency, sampled uniformly.
@@ -179,7 +178,7 @@ impl Links {
             && self.retransmission.is_empty()
     }
 
-    /// Makes `ip` unreachable and clears its faults, when its host is removed. Packets already sent from `ip` arrive.
+    /// Makes a removed host's `ip` unreachable and clears its faults. Packets that the host already sent still arrive.
     pub(super) fn release_address(&mut self, ip: IpAddr) {
         let concerns = |(from, to): &SourceAndDestination| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));

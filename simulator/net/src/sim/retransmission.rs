@@ -26,8 +26,8 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
-    /// Computes when TCP retransmits `packet`, which a partition blocked from the time `lost` until `now`. Its
-    /// connection stalls until the returned time. Returns `None` (no delay) for a pure ACK or a non-TCP packet.
+    /// Returns when TCP retransmits `packet`, which a partition held from `lost` until `now`, and stalls the packet's
+    /// connection until then. Returns `None` (no delay) for a pure ACK or a non-TCP packet.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,

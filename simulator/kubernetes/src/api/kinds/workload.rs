@@ -36,7 +36,7 @@ pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
     causes
 }
 
-/// Validates a workload's `spec.selector`. `empty` is the error for an empty selector, or `None` to allow one.
+/// Validates a workload's `spec.selector`. An empty selector is rejected with `empty`, if that is set.
 pub(super) fn check_selector(spec: &Value, empty: Option<&str>, causes: &mut Vec<StatusCause>) {
     let selector = &spec["selector"];
     let missing = !selector.is_object();

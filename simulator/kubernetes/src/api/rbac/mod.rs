@@ -41,14 +41,14 @@ pub(super) struct Decision {
 }
 
 impl ApiServer {
-    /// Makes the authorizer honour a role or a binding without storing it. Unlike a create, this uses no revision and
-    /// no UID, so it does not change the course of a seeded run. Clients cannot read or edit the object.
+    /// Adds a role or binding that the authorizer enforces, but that clients cannot read or edit. Storing the object
+    /// would use up a revision and a random UID, and so change how the rest of a seeded simulation runs.
     pub fn add_unstored_rbac_object(&mut self, object: Value) {
         self.rbac.unstored.push(Arc::new(object));
     }
 
-    /// Treats each request with the `User-Agent` `agent` as coming from `username`. An `Impersonate-User` header would
-    /// make the requests larger, and so change their latency on the simulated network.
+    /// Authenticates every request whose `User-Agent` is `agent` as `username`. This avoids an `Impersonate-User`
+    /// header, which would make the requests larger and so change their latency on the simulated network.
     pub fn authenticate_user_agent(&mut self, agent: &str, username: &str) {
         self.rbac.users_by_agent.insert(agent.to_owned(), username.to_owned());
     }

@@ -66,8 +66,8 @@ impl ApiServer {
         self.aggregate(role, &[])
     }
 
-    /// Returns the rules of `role`. If an aggregated role is not in storage, no controller fills in its rules, so they
-    /// are computed here.
+    /// Returns the rules of `role`. The aggregation controller fills in only stored ClusterRoles, so the rules of an
+    /// aggregated role outside storage, such as the default `admin`, are computed here.
     fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         if role["aggregationRule"].is_object() && role.uid().is_empty() {
             return self.aggregate(role, parents);

@@ -121,7 +121,8 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// Returns `Orphan` for a kind that orphans its dependents by default, unless an earlier delete has chosen a policy.
+/// Returns the propagation policy for a delete request that sets none. This is `Orphan` if the kind defaults to it and
+/// `live` has no deletion policy yet. Otherwise it is `None`.
 fn default_propagation(r: &Resource, live: &Value) -> Option<Propagation> {
     let is_chosen = live.is_terminating() || live.has_finalizer(FOREGROUND_FINALIZER);
     (r.rules.orphan_warning.is_some() && !is_chosen).then_some(Propagation::Orphan)

@@ -272,8 +272,8 @@ impl ApiServer {
     }
 }
 
-/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` for a patch, and for a body
-/// that is not valid protobuf. The handler reports invalid bodies later, because only it knows which kind to name.
+/// Returns a copy of `request` with its protobuf body converted to JSON, or `None` for a patch or any other body.
+/// Invalid protobuf is reported later by the verb's handler, because the error message names the expected kind.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
     let is_protobuf = content_type.split(';').next() == Some(protobuf::K8S_PROTOBUF_MEDIA_TYPE);

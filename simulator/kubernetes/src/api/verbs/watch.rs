@@ -39,8 +39,8 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: InitialEventsMode,
     pub(crate) cursor: u64,
-    /// The revision at which the watch started or, if it sent initial events, at which those ended. The client already
-    /// knows this revision, so periodic bookmarks are sent only once the watch has reached a later one.
+    /// The revision that the client is known to have: the watch's starting revision, or that of its initial events.
+    /// Periodic bookmarks are sent only after the watch has advanced past this revision.
     pub(crate) known: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
@@ -137,7 +137,7 @@ impl Watch {
         self.cursor = self.cursor.max(api.store.revision());
     }
 
-    /// Ends the watch with `410 Expired`, because it needs changes older than `since`, the oldest available revision.
+    /// Ends the watch with `410 Expired`, because the changes up to `since` are no longer available.
     fn end_with_expired_error(&mut self, since: u64, lines: &mut Vec<Bytes>) {
         let why = format!("too old resource version: {} ({since})", self.cursor);
         lines.push(encode_error_event(&ApiError::expired(why)));

@@ -193,7 +193,7 @@ fn decode_message(
     Ok(object)
 }
 
-/// Whether the protobuf `message` keeps a zero value in its field `name`. True for Go pointers and unknown fields.
+/// Whether the field `name` of `message` appears in JSON even when zero. True for Go pointers and unknown fields.
 pub(crate) fn field_keeps_zero_value(message: &str, name: &str) -> bool {
     let field =
         PROTOBUF_MESSAGE_DEFINITIONS.get(message).and_then(|message| find_field(message, name));

@@ -64,7 +64,7 @@ impl Query {
         self.get("resourceVersion").map(parse).transpose()
     }
 
-    /// Whether the request has `dryRun=All`. Other values fail with an error about `options`, such as `CreateOptions`.
+    /// Whether the request has `dryRun=All`. Any other value is an error that names `options`.
     pub(crate) fn is_dry_run(&self, options: &str) -> ApiResult<bool> {
         match self.get("dryRun") {
             None => Ok(false),

@@ -9,7 +9,7 @@ use crate::cluster::{ApiRequest, request::format_request_list};
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub struct RestartError {
-    /// The 1-based number and the request of the write that triggered the restart. `None` in a run without a restart.
+    /// The write after which the controller was restarted, as (number from 1, request). `None` if there was no restart.
     pub restart: Option<(usize, Box<ApiRequest>)>,
     pub failure: RestartFailure,
 }

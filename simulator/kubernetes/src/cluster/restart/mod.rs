@@ -111,9 +111,9 @@ impl<'a> RestartCheck<'a> {
         self
     }
 
-    /// Sets how long the controller must make no write to count as settled. The default is six minutes of virtual
-    /// time. It must settle within ten such periods after each step, and within 1,000 writes in all. A controller that
-    /// keeps sending a write that fails has not settled, unless the object already exists or does not exist.
+    /// Sets how long the controller must make no write to count as settled. The default is six minutes of virtual time.
+    /// Failed writes count too, except for `AlreadyExists` and `NotFound` errors. The check fails if settling after a
+    /// step takes more than ten such periods, or if a run has more than 1,000 writes.
     pub fn quiet_period(self, quiet_period: Duration) -> Self {
         Self { quiet_period, ..self }
     }

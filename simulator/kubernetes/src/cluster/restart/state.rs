@@ -21,7 +21,7 @@ use crate::{
     object::Meta,
 };
 
-/// Replaces the five random characters that the API server appends to `generateName`.
+/// Stands in for the random suffix of a `generateName` name, so that names compare equal across runs.
 const GENERATED_SUFFIX: &str = "*****";
 
 /// Replaces the random `generateName` suffix in the name of an object that no longer exists.
@@ -57,7 +57,7 @@ type Fields = BTreeMap<String, String>;
 /// The compared objects, by `KIND NAMESPACE/NAME`. Several objects can share a key if their names were generated.
 pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
 
-/// Maps each object's UID to the test step in which it was created. Runs compare that step, because UIDs differ.
+/// Maps each object's UID to the test step that created it. UIDs differ between runs, so the step is compared instead.
 #[derive(Default)]
 pub(super) struct ObjectCreationSteps(BTreeMap<String, String>);
 

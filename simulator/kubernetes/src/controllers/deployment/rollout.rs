@@ -7,7 +7,7 @@ use crate::{
 };
 
 impl DeploymentSync<'_, '_> {
-    /// Scales the new ReplicaSet up as far as `maxSurge` allows. If it allows nothing, scales the old ones down.
+    /// Takes one rolling update step: grows the new ReplicaSet if `maxSurge` leaves room, or else shrinks the old ones.
     pub(super) fn roll_out(&mut self) -> ApiResult {
         let room = (self.spec.max_replicas - self.sum_over_sets("/spec/replicas")).max(0);
         let current = self.new.map_or(0, |new| self.size(new));

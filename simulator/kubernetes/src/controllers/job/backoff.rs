@@ -20,7 +20,7 @@ pub(super) struct FailureBackoff {
 }
 
 impl FailureBackoff {
-    /// Records pods that have ended, each with whether it succeeded.
+    /// Updates the count of consecutive failures from `ended`, a list of (finished pod, whether it succeeded).
     pub(super) fn record(&mut self, ended: &[(&Value, bool)]) {
         let mut ends: Vec<_> = ended.iter().map(|(pod, ok)| (finish_time(pod), *ok)).collect();
         ends.sort();

@@ -11,7 +11,7 @@ use crate::controllers::{
     workload::{integer_at, replace_condition},
 };
 
-/// The Job condition types for success and failure, as (set once the outcome is known, set once all pods have ended).
+/// Pairs of Job condition types. The first is set once the outcome is known, the second once all pods have ended.
 const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] =
     [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
 const SUCCESS_TARGET: &str = "SuccessCriteriaMet";

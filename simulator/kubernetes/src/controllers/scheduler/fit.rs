@@ -157,7 +157,7 @@ fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolum
     claims.bound.iter().all(reached)
 }
 
-/// Whether the pod's unbound PVCs can get volumes on `node`. False if another node was already selected for one.
+/// Whether `node` can get volumes for the pod's unbound PVCs: no PVC's `selected-node` annotation names another node.
 fn can_provision_volumes(node: &Value, claims: &PodVolumeClaims) -> bool {
     claims.unbound.iter().all(|claim| {
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())

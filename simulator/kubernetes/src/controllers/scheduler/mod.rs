@@ -178,7 +178,7 @@ fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<Str
     })
 }
 
-/// Binds the pod, or first annotates its unbound PVCs so that volumes are provisioned on the chosen node.
+/// Binds the pod to the chosen node. If it has unbound PVCs, only sets their `selected-node`, to start provisioning.
 fn bind_pod_or_select_pvc_node(
     cluster: &mut ControllerClient,
     pod: &Value,

@@ -132,7 +132,7 @@ fn sync_stateful_set(
     Ok(requeue_for_min_ready_seconds(&state.spec, pods, cluster.now()))
 }
 
-/// Requeues the StatefulSet after `minReadySeconds`, if set, while the available pods do not match `replicas`.
+/// Requeues a StatefulSet with `minReadySeconds` after that delay, unless exactly `replicas` pods are available.
 fn requeue_for_min_ready_seconds(
     spec: &StatefulSetSpec,
     pods: &[Arc<Value>],

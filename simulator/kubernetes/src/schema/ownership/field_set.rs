@@ -106,8 +106,8 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Returns this set plus each parent of its paths that the schema declares as a property. For example, `.a.b` adds
-    /// `.a`. Use the result to remove fields from an object without leaving their parents behind as empty objects.
+    /// Returns this set plus the parents of its paths: `.a.b` adds `.a`, if the schema declares `a` as a property.
+    /// Removing the resulting set from an object leaves no empty parent objects behind.
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

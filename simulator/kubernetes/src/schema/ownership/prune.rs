@@ -13,7 +13,7 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Deletes from `merged` the `previous` fields that the manager `me` no longer applies and no other manager owns.
+/// Deletes from `merged` the fields that were in the `previous` apply by `me` and that no manager owns now.
 pub(super) fn prune_unapplied_fields(
     merged: &Value,
     previous: &FieldSet,

@@ -39,7 +39,7 @@ fn replace_null_with_default(value: &mut Value, schema: &Schema) {
     }
 }
 
-/// Recursively removes null fields, except those whose schema is nullable or has a default, or that have no schema.
+/// Recursively removes null fields. Keeps a field if it is nullable, has a default, or is not in the schema.
 pub(super) fn drop_nulls(value: &mut Value, schema: Option<&Schema>) {
     match value {
         Value::Object(fields) => {

@@ -18,7 +18,7 @@ use self::{
 };
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
-/// Where a schema is nested: at the root, under a field or list item, or in `allOf` and similar (constraints only).
+/// Where a schema appears: at the root, as a field or list item (`Structure`), or in `allOf` and similar (`Limits`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SchemaPosition {
     Root,

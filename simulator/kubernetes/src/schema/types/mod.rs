@@ -122,7 +122,7 @@ pub(super) struct ListMapKey {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatchStrategy {
-    /// The field that identifies list items when a patch is merged. Empty for scalars; `None` replaces the list.
+    /// The field by which a patch matches list items (empty for a list of scalars). If `None`, the list is replaced.
     pub(super) merge_key: Option<String>,
     /// Whether a patch's `$retainKeys` takes effect on this map or list item, deleting the fields that it omits.
     pub(super) retain_keys: bool,

@@ -79,7 +79,7 @@ impl SchemaPath {
         SchemaError::NotModelled { path: self.0.to_string(), what: what.into() }
     }
 
-    /// Turns `error`, found in a value at this schema location (such as a default), into an error in the schema.
+    /// Converts a validation error, such as one in a `default`, to a schema error. Prefixes its field with this path.
     pub(super) fn locate_field_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),
