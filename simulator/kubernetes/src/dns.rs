@@ -76,10 +76,11 @@ impl DnsZone {
         change.is_for_resource(&SERVICES) || change.is_for_resource(&ENDPOINT_SLICES)
     }
 
-    /// Records a Service or EndpointSlice change that happened at `now`. DNS lookups see the change from `at` onwards.
-    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
+    /// Records a Service or EndpointSlice change that happened at `now`. DNS lookups see the change from `visible_at`
+    /// onwards.
+    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, visible_at: Timestamp) {
         self.table.apply_due_updates(now);
-        self.table.enqueue_change(change, at, parse_service, parse_endpoint_slice);
+        self.table.enqueue_change(change, visible_at, parse_service, parse_endpoint_slice);
     }
 
     /// Resolves a name at time `now`. Returns no addresses if the name does not exist.

@@ -120,7 +120,7 @@ impl Hosts {
     }
 
     /// Aborts the tasks spawned directly on a killed host. Tasks spawned later belong to the host's next [`Boot`].
-    pub(super) fn end_boot(&self, id: HostId) {
+    pub(super) fn abort_tasks_of_killed_host(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();
             table.frozen.remove(&id);
@@ -253,7 +253,7 @@ mod tests {
         let host = hosts.add("a").unwrap();
         let (past, context) = (hosts.current_boot(host), Context::from_waker(Waker::noop()));
         assert_eq!(hosts.run_state(past, &context), HostRunState::Open);
-        hosts.end_boot(host);
+        hosts.abort_tasks_of_killed_host(host);
         assert_eq!(hosts.run_state(past, &context), HostRunState::Dead);
         assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Open);
     }
@@ -265,7 +265,7 @@ mod tests {
         let context = Context::from_waker(Waker::noop());
         hosts.pause(host);
         assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Paused);
-        hosts.end_boot(host);
+        hosts.abort_tasks_of_killed_host(host);
         assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Open);
     }
 }

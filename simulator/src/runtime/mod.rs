@@ -99,7 +99,7 @@ struct ContainerState {
 
 impl ContainerState {
     /// Whether the container is running and is not an idle sidecar.
-    fn is_running_main(&self) -> bool {
+    fn is_running_main_container(&self) -> bool {
         !self.ended && !self.is_sidecar
     }
 }
@@ -135,9 +135,9 @@ impl SimRuntime {
         self
     }
 
-    /// Runs `with` in place of `image`, whatever the tag. Use this for images that the simulator lacks.
-    pub fn register_image_substitute(&self, image: &str, with: ImageSubstitute) {
-        self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), with);
+    /// Runs `substitute` in place of `image`, whatever the tag. Use this for images that the simulator lacks.
+    pub fn register_image_substitute(&self, image: &str, substitute: ImageSubstitute) {
+        self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), substitute);
     }
 
     /// Returns the network host of the pod's current sandbox.
@@ -152,7 +152,7 @@ impl SimRuntime {
         let inner = self.inner.lock();
         let host = inner.pods.get(pod_uid)?.host;
         let mut running = inner.containers.values().rev();
-        let running = running.find(|it| it.pod_uid == pod_uid && it.is_running_main())?;
+        let running = running.find(|it| it.pod_uid == pod_uid && it.is_running_main_container())?;
         Some((host, running.process.glance()?))
     }
 
@@ -227,7 +227,7 @@ impl SimRuntime {
     fn running_main_container_id(&self, namespace: &str, pod: &str) -> Option<ContainerId> {
         let inner = self.inner.lock();
         let uid = &inner.find_pod(namespace, pod)?.sandbox.uid;
-        let mut running = inner.containers.iter().filter(|(_, it)| it.is_running_main());
+        let mut running = inner.containers.iter().filter(|(_, it)| it.is_running_main_container());
         running.find(|(_, it)| it.pod_uid == *uid).map(|(container, _)| *container)
     }
 
@@ -286,7 +286,7 @@ impl SimRuntime {
         tokio::spawn(async move {
             let code = exited.await;
             tokio::time::sleep(SOCKET_CLOSE_DELAY_AFTER_EXIT).await;
-            let is_main = ContainerState::is_running_main;
+            let is_main = ContainerState::is_running_main_container;
             let is_running = runtime.inner.lock().containers.get(&container).is_some_and(is_main);
             if is_running {
                 // The kernel closes what the process left open.

@@ -200,7 +200,7 @@ impl Bucket {
         match (query.get("uploadId"), part) {
             (Some(upload), Some(part)) => match self.uploads.get_mut(upload) {
                 Some(parts) => drop(parts.insert(part, body)),
-                None => return no_such_upload(),
+                None => return no_such_upload_response(),
             },
             _ => drop(
                 self.objects.insert(key.to_owned(), StoredObject { content: body, modified: now }),
@@ -223,7 +223,7 @@ impl Bucket {
             let content = format!("<Key>{}</Key><UploadId>{upload}</UploadId>", escape_xml(key));
             return S3Response::from_xml("InitiateMultipartUploadResult", &content);
         };
-        let Some(parts) = self.uploads.remove(upload) else { return no_such_upload() };
+        let Some(parts) = self.uploads.remove(upload) else { return no_such_upload_response() };
         let content: Bytes = parts.into_values().flatten().collect::<Vec<u8>>().into();
         let etag = compute_etag(&content);
         self.objects.insert(key.to_owned(), StoredObject { content, modified: now });
@@ -232,7 +232,7 @@ impl Bucket {
     }
 
     fn get_object(&self, key: &str, headers: &HeaderMap, with_body: bool) -> S3Response {
-        let Some(object) = self.objects.get(key) else { return no_such_key(key, with_body) };
+        let Some(object) = self.objects.get(key) else { return no_such_key_response(key, with_body) };
         let total = object.content.len();
         let range = headers.get(RANGE).and_then(|range| range.to_str().ok());
         let range = range.and_then(|range| parse_range(range, total));
@@ -283,7 +283,7 @@ impl Bucket {
 }
 
 /// Builds a 404 `NoSuchKey` response. Responses to HEAD have no body.
-fn no_such_key(key: &str, with_body: bool) -> S3Response {
+fn no_such_key_response(key: &str, with_body: bool) -> S3Response {
     let mut response = S3Response::new(StatusCode::NOT_FOUND);
     if with_body {
         let (code, key) = ("<Code>NoSuchKey</Code>", escape_xml(key));
@@ -293,7 +293,7 @@ fn no_such_key(key: &str, with_body: bool) -> S3Response {
     response
 }
 
-fn no_such_upload() -> S3Response {
+fn no_such_upload_response() -> S3Response {
     let message = "The specified multipart upload does not exist.";
     S3Response::from_error(StatusCode::NOT_FOUND, "NoSuchUpload", message)
 }

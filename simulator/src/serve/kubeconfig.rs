@@ -79,13 +79,13 @@ impl TemporaryKubeconfig {
     }
 }
 
-/// Whether the kubeconfig at `path` names a server that accepts connections, other than this server (`own`).
-fn is_used_by_other_server(path: &Path, own: SocketAddr) -> bool {
+/// Whether the kubeconfig at `path` names a server that accepts connections, other than this server (`own_address`).
+fn is_used_by_other_server(path: &Path, own_address: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
     let server =
         text.lines().find_map(|it| it.trim().strip_prefix("server: http://")?.parse().ok());
     server.is_some_and(|it| {
-        it != own && TcpStream::connect_timeout(&it, SERVER_CONNECT_TIMEOUT).is_ok()
+        it != own_address && TcpStream::connect_timeout(&it, SERVER_CONNECT_TIMEOUT).is_ok()
     })
 }
 

@@ -183,8 +183,8 @@ where
 }
 
 /// Kills the simulated process that made the intercepted call. Never returns.
-async fn kill_caller<T>(die: &KillCallback) -> T {
-    die();
+async fn kill_caller<T>(kill_process: &KillCallback) -> T {
+    kill_process();
     std::future::pending().await
 }
 

@@ -138,7 +138,7 @@ struct WorldState {
     /// Whether the controllers and kubelets are paused.
     frozen: watch::Sender<bool>,
     /// A channel that closes when the task that runs the control plane ends. Used to detect a crash.
-    driven: watch::Receiver<()>,
+    control_plane_alive: watch::Receiver<()>,
 }
 
 impl Drop for WorldState {
@@ -183,7 +183,7 @@ impl World {
         let api_host = platform.net.add_host("kube-apiserver")?;
         names.add_static_entry(API_SERVER_DNS_NAME, platform.net.ip(api_host));
         let (frozen, standstill) = watch::channel(false);
-        let (driver, driven) = spawn_with_exit_signal(control_plane::run_control_plane(
+        let (driver, control_plane_alive) = spawn_with_exit_signal(control_plane::run_control_plane(
             Arc::clone(&api),
             Arc::clone(&plane),
             Arc::clone(&runtime),
@@ -201,7 +201,7 @@ impl World {
             wake,
             driver,
             frozen,
-            driven,
+            control_plane_alive,
         };
         let world = Self { inner: Arc::new(inner) };
         world.start_api_server().await?;
@@ -210,8 +210,8 @@ impl World {
 
     /// Waits until the control plane task ends unexpectedly, which indicates a bug.
     pub async fn wait_for_crash(&self) {
-        let mut driven = self.inner.driven.clone();
-        while driven.changed().await.is_ok() {}
+        let mut control_plane_alive = self.inner.control_plane_alive.clone();
+        while control_plane_alive.changed().await.is_ok() {}
     }
 
     #[must_use]

@@ -38,7 +38,7 @@ impl RbacAccess {
     }
 
     /// Returns the extra `create` permission that a `patch` request needed if it created the object (`code` is 201).
-    pub(super) fn create_access_for_upsert(&self, code: StatusCode) -> Option<Self> {
+    pub(super) fn extra_access_for_upsert(&self, code: StatusCode) -> Option<Self> {
         (self.verb == "patch" && code == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })
     }
@@ -103,7 +103,7 @@ mod tests {
     fn an_apply_that_creates_needs_create() {
         let uri = Uri::from_static("/api/v1/namespaces/a/configmaps/b");
         let patch = RbacAccess::from_request(&Method::PATCH, &uri).unwrap();
-        assert_eq!(patch.create_access_for_upsert(StatusCode::OK), None);
-        assert_eq!(patch.create_access_for_upsert(StatusCode::CREATED).unwrap().verb, "create");
+        assert_eq!(patch.extra_access_for_upsert(StatusCode::OK), None);
+        assert_eq!(patch.extra_access_for_upsert(StatusCode::CREATED).unwrap().verb, "create");
     }
 }

@@ -22,13 +22,13 @@ pub struct ClientInstrumentation {
 }
 
 impl ClientInstrumentation {
-    /// Creates a wrapper for one process's clients. Calls `die` when `interceptor` decides to kill it.
+    /// Creates a wrapper for one process's clients. `kill_process` runs when `interceptor` injects a crash.
     pub fn new(
         counter: CallCounter,
         interceptor: Arc<dyn Interceptor>,
-        die: impl Fn() + Send + Sync + 'static,
+        kill_process: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        Self { counter, hook: InterceptorWithKillHook { interceptor, die: Arc::new(die) } }
+        Self { counter, hook: InterceptorWithKillHook { interceptor, die: Arc::new(kill_process) } }
     }
 
     /// Wraps `client` so that its requests are counted and intercepted.

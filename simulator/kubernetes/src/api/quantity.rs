@@ -27,10 +27,10 @@ pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
 
 /// Returns the quantity `text` in canonical form, or `None` if `text` is invalid. The canonical form is a whole number
 /// with the largest possible suffix: `1.5Gi` becomes `1536Mi` (Kubernetes API reference, `Quantity`). Binary suffixes
-/// stay binary where possible. The amount is first rounded up to a multiple of `finest`, given in units of 10^-9.
-pub(super) fn canonicalize_quantity(text: &str, finest: i128) -> Option<String> {
+/// stay binary where possible. The amount is first rounded up to a multiple of `precision`, given in units of 10^-9.
+pub(super) fn canonicalize_quantity(text: &str, precision: i128) -> Option<String> {
     let exact = parse_nanos(text)?;
-    let amount = (exact + (finest - 1) * exact.signum()) / finest * finest;
+    let amount = (exact + (precision - 1) * exact.signum()) / precision * precision;
     let suffix = unit_suffix(text);
     let with_exponent = suffix.len() > 1 && suffix.starts_with(['e', 'E']);
     Some(format_quantity(amount, BINARY_SUFFIXES.contains(&suffix), with_exponent))
@@ -43,11 +43,11 @@ fn unit_suffix(text: &str) -> &str {
 fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
     if binary && amount % NANOS_PER_UNIT == 0 && (amount / NANOS_PER_UNIT).abs() >= 1024 {
         let (number, power) =
-            divide_while_exact(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
+            divide_while_divisible(amount / NANOS_PER_UNIT, 1024, BINARY_SUFFIXES.len());
         let suffix = power.checked_sub(1).map_or("", |power| BINARY_SUFFIXES[power]);
         return format!("{number}{suffix}");
     }
-    let (number, power) = divide_while_exact(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
+    let (number, power) = divide_while_divisible(amount, 1000, DECIMAL_SUFFIXES.len() - 1);
     match DECIMAL_SUFFIXES[power] {
         ("", _) => number.to_string(),
         (_, exponent) if with_exponent => format!("{number}e{exponent}"),
@@ -128,14 +128,14 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides `number` by `factor` while there is no remainder, at most `most` times. Returns the quotient and the
+/// Divides `number` by `factor` while there is no remainder, at most `max_times` times. Returns the quotient and the
 /// division count, which selects a unit suffix. For 0 the count is 3: "no suffix" in `DECIMAL_SUFFIXES`.
-fn divide_while_exact(mut number: i128, factor: i128, most: usize) -> (i128, usize) {
+fn divide_while_divisible(mut number: i128, factor: i128, max_times: usize) -> (i128, usize) {
     if number == 0 {
         return (0, 3);
     }
     let mut times = 0;
-    while times < most && number % factor == 0 {
+    while times < max_times && number % factor == 0 {
         number /= factor;
         times += 1;
     }

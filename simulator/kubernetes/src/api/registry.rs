@@ -22,7 +22,7 @@ pub(super) struct Registry {
     custom: BTreeMap<String, Arc<CustomKind>>,
 }
 
-fn built_ins() -> &'static [Arc<Resource>] {
+fn built_in_resources() -> &'static [Arc<Resource>] {
     static BUILT_IN_RESOURCES: OnceLock<Vec<Arc<Resource>>> = OnceLock::new();
     BUILT_IN_RESOURCES
         .get_or_init(|| BUILT_INS.iter().map(|known| Arc::new((*known).clone())).collect())
@@ -37,20 +37,20 @@ impl Registry {
     /// Every resource in every version: built-in ones first, then custom ones by name.
     pub(super) fn all_served_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().flat_map(|kind| &kind.versions);
-        built_ins().iter().chain(custom.map(|version| &version.resource))
+        built_in_resources().iter().chain(custom.map(|version| &version.resource))
     }
 
     /// Returns each resource once, in its storage version. Skips aliases, such as the Events of `events.k8s.io`.
     pub(super) fn storage_resources(&self) -> impl Iterator<Item = &Arc<Resource>> {
         let custom = self.custom.values().filter_map(|kind| kind.storage_version());
         let own = |known: &&Arc<Resource>| known.rules.view.is_none();
-        built_ins().iter().filter(own).chain(custom.map(|version| &version.resource))
+        built_in_resources().iter().filter(own).chain(custom.map(|version| &version.resource))
     }
 
     pub(super) fn storage_version(&self, r: &Resource) -> String {
         let stored = match self.custom.get(r.id.as_ref()) {
             Some(kind) => kind.storage_version().map(|version| &version.resource),
-            None => built_ins().iter().find(|known| known.id == r.id),
+            None => built_in_resources().iter().find(|known| known.id == r.id),
         };
         stored.map_or_else(|| r.api_version(), |stored| stored.api_version())
     }
@@ -77,7 +77,7 @@ impl Registry {
     }
 
     /// Whether the CRD that defines `r` still exists and has not changed since `r` was looked up.
-    pub(super) fn is_crd_unchanged(&self, r: &Arc<Resource>) -> bool {
+    pub(super) fn matches_current_crd(&self, r: &Arc<Resource>) -> bool {
         let kind = self.custom.get(r.id.as_ref());
         kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, r)))
     }

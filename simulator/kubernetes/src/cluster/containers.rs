@@ -65,11 +65,11 @@ struct RunningContainer {
     image: String,
 }
 
-pub(super) struct IdleRuntime {
+pub(super) struct ProgramlessRuntime {
     clock: Clock,
     /// Wakes the kubelets when the runtime has new container events.
     wake: Arc<Notify>,
-    /// Tells [`run_containers`] that a container has started.
+    /// Tells [`run_container_exit_loop`] that a container has started.
     started: Arc<Notify>,
     by_image: BTreeMap<String, Behavior>,
     by_pod: BTreeMap<PodName, Behavior>,
@@ -83,7 +83,7 @@ pub(super) struct IdleRuntime {
 
 /// Each time a container starts, ends the containers that should exit at once, such as init containers. This is a
 /// separate task because it reads pods from the API server, which is locked while a kubelet starts a container.
-pub(super) async fn run_containers(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mutex<IdleRuntime>>) {
+pub(super) async fn run_container_exit_loop(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mutex<ProgramlessRuntime>>) {
     let started = Arc::clone(&runtime.lock().started);
     loop {
         started.notified().await;
@@ -92,7 +92,7 @@ pub(super) async fn run_containers(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mute
     }
 }
 
-impl IdleRuntime {
+impl ProgramlessRuntime {
     pub(super) fn new(clock: Clock, wake: Arc<Notify>) -> Self {
         Self {
             clock,
@@ -148,7 +148,7 @@ fn is_init_container(api: &ApiServer, container: &RunningContainer) -> bool {
     })
 }
 
-impl ContainerRuntime for IdleRuntime {
+impl ContainerRuntime for ProgramlessRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
         let pod = (sandbox.namespace.clone(), sandbox.name.clone());
         self.sandboxes.insert(sandbox.uid.clone(), pod);

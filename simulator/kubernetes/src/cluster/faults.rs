@@ -92,34 +92,34 @@ impl Cluster {
     /// If `code` is not between 400 and 599.
     pub fn fail(&self, requests: Requests, code: u16) -> Fault {
         assert!((400..600).contains(&code), "{code} is not an HTTP error code; use 400 to 599");
-        self.inject(requests, Effect::Fail(code))
+        self.inject(requests, FaultEffect::Fail(code))
     }
 
     /// Delays requests on their way to the API server. They arrive even if the caller has stopped waiting.
     pub fn delay(&self, requests: Requests, delay: Duration) -> Fault {
-        self.inject(requests, Effect::Delay(delay))
+        self.inject(requests, FaultEffect::Delay(delay))
     }
 
     /// Lets the API server apply requests, then resets the connection instead of replying. A request that the API
     /// server rejects gets its reply and is not counted.
     pub fn lose_reply(&self, requests: Requests) -> Fault {
-        self.inject(requests, Effect::LoseReply)
+        self.inject(requests, FaultEffect::LoseReply)
     }
 
     /// Holds back the events of all watches of `resource` until [`Fault::heal`], so that the controller's cache goes
     /// stale. Gets and lists stay current.
     pub fn stall_watches(&self, resource: &str) -> Fault {
-        self.inject(all_watches(resource), Effect::Stall)
+        self.inject(all_watches(resource), FaultEffect::Stall)
     }
 
     /// Forces the controller to list `resource` again. Open watches end with `410 Expired`, and any stalled events are
     /// lost. A new watch that resumes from an earlier `resourceVersion` gets the same error.
     pub fn expire_watches(&self, resource: &str) -> Fault {
         let revision = self.server.api.lock().revision();
-        self.inject(all_watches(resource), Effect::Expire { revision })
+        self.inject(all_watches(resource), FaultEffect::Expire { revision })
     }
 
-    fn inject(&self, requests: Requests, effect: Effect) -> Fault {
+    fn inject(&self, requests: Requests, effect: FaultEffect) -> Fault {
         if let Some((_, resource)) = &requests.target {
             let name = resource.split('/').next().unwrap_or_default();
             // An unknown name may belong to a CRD that is installed later.
@@ -145,7 +145,7 @@ fn all_watches(resource: &str) -> Requests {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Effect {
+enum FaultEffect {
     Fail(u16),
     Delay(Duration),
     LoseReply,
@@ -156,7 +156,7 @@ enum Effect {
 #[derive(Debug)]
 struct FaultRule {
     requests: Requests,
-    effect: Effect,
+    effect: FaultEffect,
     skipped: usize,
     fired: usize,
     is_healed: bool,
@@ -173,7 +173,7 @@ impl FaultRule {
 pub(super) struct FaultTable(watch::Sender<Vec<FaultRule>>);
 
 impl FaultTable {
-    fn add(&self, requests: Requests, effect: Effect) -> Fault {
+    fn add(&self, requests: Requests, effect: FaultEffect) -> Fault {
         let mut index = 0;
         self.0.send_modify(|rules| {
             index = rules.len();
@@ -183,7 +183,7 @@ impl FaultTable {
     }
 
     /// Counts one hit on the oldest fault that matches `call` and that `select` accepts. Returns `select`'s result.
-    fn fire<T>(&self, call: &ApiRequest, select: impl Fn(usize, Effect) -> Option<T>) -> Option<T> {
+    fn trigger_matching_fault<T>(&self, call: &ApiRequest, select: impl Fn(usize, FaultEffect) -> Option<T>) -> Option<T> {
         let mut chosen = None;
         // Counters do not concern the watches, so this reports no change.
         self.0.send_if_modified(|rules| {
@@ -201,16 +201,16 @@ impl FaultTable {
         chosen
     }
 
-    pub(super) fn take_delay(&self, call: &ApiRequest) -> Option<Duration> {
-        self.fire(call, |_, effect| match effect {
-            Effect::Delay(delay) => Some(delay),
+    pub(super) fn trigger_delay_fault(&self, call: &ApiRequest) -> Option<Duration> {
+        self.trigger_matching_fault(call, |_, effect| match effect {
+            FaultEffect::Delay(delay) => Some(delay),
             _ => None,
         })
     }
 
-    pub(super) fn take_failure(&self, call: &ApiRequest) -> Option<ApiError> {
-        self.fire(call, |_, effect| match effect {
-            Effect::Fail(code) => Some(ApiError::new(
+    pub(super) fn trigger_error_fault(&self, call: &ApiRequest) -> Option<ApiError> {
+        self.trigger_matching_fault(call, |_, effect| match effect {
+            FaultEffect::Fail(code) => Some(ApiError::new(
                 code,
                 status_reason(call.verb, code),
                 format!("injected fault: {call}"),
@@ -219,8 +219,8 @@ impl FaultTable {
         })
     }
 
-    pub(super) fn take_lost_reply(&self, call: &ApiRequest) -> bool {
-        self.fire(call, |_, effect| (effect == Effect::LoseReply).then_some(())).is_some()
+    pub(super) fn trigger_lost_reply_fault(&self, call: &ApiRequest) -> bool {
+        self.trigger_matching_fault(call, |_, effect| (effect == FaultEffect::LoseReply).then_some(())).is_some()
     }
 
     /// Wraps a watch stream so that current and future faults affect it. `from` is the watch's starting revision.
@@ -262,7 +262,7 @@ impl FaultyWatch {
         let mut faults = self.table.0.subscribe();
         let mut held = Vec::new();
         loop {
-            if let Some(error) = self.take_expiry() {
+            if let Some(error) = self.trigger_expiry_fault() {
                 return Some(Err(error));
             }
             if !held.is_empty() && !self.is_stalled() {
@@ -280,9 +280,9 @@ impl FaultyWatch {
         }
     }
 
-    fn take_expiry(&self) -> Option<ApiError> {
-        self.table.fire(&self.call, |index, effect| {
-            let Effect::Expire { revision } = effect else { return None };
+    fn trigger_expiry_fault(&self) -> Option<ApiError> {
+        self.table.trigger_matching_fault(&self.call, |index, effect| {
+            let FaultEffect::Expire { revision } = effect else { return None };
             let was_open = index >= self.older_faults;
             (was_open || self.from.is_some_and(|from| from < revision))
                 .then(|| ApiError::expired(format!("too old resource version ({revision})")))
@@ -291,7 +291,7 @@ impl FaultyWatch {
 
     fn is_stalled(&self) -> bool {
         let rules = self.table.0.borrow();
-        rules.iter().any(|rule| rule.effect == Effect::Stall && rule.applies_to(&self.call))
+        rules.iter().any(|rule| rule.effect == FaultEffect::Stall && rule.applies_to(&self.call))
     }
 
     fn count_stalled_events(&self, lines: &[u8]) {
@@ -300,7 +300,7 @@ impl FaultyWatch {
         }
         let events = serde_json::Deserializer::from_slice(lines).into_iter::<Value>();
         for _ in events.flatten().filter(|event| event["type"] != "BOOKMARK") {
-            self.table.fire(&self.call, |_, effect| (effect == Effect::Stall).then_some(()));
+            self.table.trigger_matching_fault(&self.call, |_, effect| (effect == FaultEffect::Stall).then_some(()));
         }
     }
 }

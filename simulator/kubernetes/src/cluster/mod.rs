@@ -30,7 +30,7 @@ pub use self::{
     restart::{RestartCheck, RestartError, RestartFailure},
 };
 use self::{
-    containers::IdleRuntime,
+    containers::ProgramlessRuntime,
     service::{Caller, Server},
 };
 use crate::{
@@ -42,7 +42,7 @@ use crate::{
 };
 
 /// How long ago a new cluster appears to have started, so that its Nodes and default ServiceAccounts already exist.
-const INITIAL_AGE: SignedDuration = SignedDuration::from_secs(1);
+const INITIAL_CLUSTER_AGE: SignedDuration = SignedDuration::from_secs(1);
 const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many lines of recent activity a failed wait shows.
 const RECENT_ACTIVITY_LINES: usize = 12;
@@ -67,7 +67,7 @@ const RECENT_ACTIVITY_LINES: usize = 12;
 /// ```
 pub struct Cluster {
     server: Arc<Server>,
-    containers: Arc<Mutex<IdleRuntime>>,
+    containers: Arc<Mutex<ProgramlessRuntime>>,
     wait_timeout: Duration,
     /// Aborts the tasks when dropped.
     _tasks: JoinSet<()>,
@@ -92,7 +92,7 @@ impl Cluster {
         #[expect(clippy::disallowed_methods, reason = "controllers compare with the system time")]
         let clock = Clock::starting_at(Timestamp::now());
         let wake = Arc::new(Notify::new());
-        let mut containers = IdleRuntime::new(clock, Arc::clone(&wake));
+        let mut containers = ProgramlessRuntime::new(clock, Arc::clone(&wake));
         let (mut api, plane) = bootstrap(seed, clock.now(), &mut containers);
         let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
         api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
@@ -104,7 +104,7 @@ impl Cluster {
         let signals = ControlPlaneTaskSignals { wake, standstill: watch::channel(false).1 };
         let runtime = containers.clone();
         tasks.spawn(run_control_plane(Arc::clone(&api), plane, runtime, signals, clock, trace));
-        tasks.spawn(containers::run_containers(Arc::clone(&api), Arc::clone(&containers)));
+        tasks.spawn(containers::run_container_exit_loop(Arc::clone(&api), Arc::clone(&containers)));
         tasks.spawn(async move { ApiServer::run_crd_controllers(&api, clock).await });
         Self { server, containers, wait_timeout: DEFAULT_WAIT_TIMEOUT, _tasks: tasks }
     }
@@ -144,9 +144,9 @@ impl Drop for Cluster {
     }
 }
 
-/// Creates a cluster that started [`INITIAL_AGE`] ago, and runs its control plane up to `now`.
-fn bootstrap(seed: u64, now: Timestamp, containers: &mut IdleRuntime) -> (ApiServer, ControlPlane) {
-    let created = now - INITIAL_AGE;
+/// Creates a cluster that started [`INITIAL_CLUSTER_AGE`] ago, and runs its control plane up to `now`.
+fn bootstrap(seed: u64, now: Timestamp, containers: &mut ProgramlessRuntime) -> (ApiServer, ControlPlane) {
+    let created = now - INITIAL_CLUSTER_AGE;
     let mut api = ApiServer::new_at_time(seed, created);
     let mut plane = ControlPlane::new(ControlPlaneOptions { seed, ..Default::default() });
     let mut due = Some(created);

@@ -61,7 +61,7 @@ impl ApiRequest {
         };
         let name = rest.get(1).map(|name| (*name).to_owned());
         let verb = match (request.method().as_str(), &name) {
-            ("GET", None) if has_flag(request, "watch") => Verb::Watch,
+            ("GET", None) if has_query_flag(request, "watch") => Verb::Watch,
             ("GET", None) => Verb::List,
             ("GET", Some(_)) => Verb::Get,
             ("POST", _) => Verb::Create,
@@ -89,7 +89,7 @@ impl fmt::Display for ApiRequest {
 }
 
 /// Whether the query sets the boolean parameter `name`.
-pub(super) fn has_flag(request: &Request, name: &str) -> bool {
+pub(super) fn has_query_flag(request: &Request, name: &str) -> bool {
     let pairs = request.uri().query().unwrap_or_default().split('&');
     pairs.filter_map(|it| it.split_once('=')).any(|it| it == (name, "true") || it == (name, "1"))
 }

@@ -19,7 +19,7 @@ use tower::BoxError;
 
 use super::{
     faults::FaultTable,
-    request::{ApiRequest, has_flag},
+    request::{ApiRequest, has_query_flag},
     restart::Process,
 };
 use crate::api::{
@@ -100,12 +100,12 @@ impl Server {
         let (server, caller) = (Arc::clone(self), Arc::new(caller));
         let service = tower::service_fn(move |request| {
             let (server, caller) = (Arc::clone(&server), Arc::clone(&caller));
-            async move { server.unless_stopped(server.respond(caller, request)).await }
+            async move { server.run_unless_stopped(server.respond(caller, request)).await }
         });
         Client::new(service, namespace)
     }
 
-    async fn unless_stopped(
+    async fn run_unless_stopped(
         &self,
         response: impl Future<Output = Result<HttpResponse, BoxError>>,
     ) -> Result<HttpResponse, BoxError> {
@@ -140,12 +140,12 @@ impl Server {
             return pending().await;
         }
         if let Err(error) = self.authenticate(&caller) {
-            return Ok(reply_response(error.into()));
+            return Ok(reply_to_http_response(error.into()));
         }
         if let Caller::Controller { .. } = *caller
             && let Some(call) = ApiRequest::from_http(&request)
         {
-            let Some(delay) = self.faults.take_delay(&call) else {
+            let Some(delay) = self.faults.trigger_delay_fault(&call) else {
                 return self.respond_with_faults(&caller, &call, &request).await;
             };
             self.trace.record("fault", format_args!("{call} is delayed by {delay:?}"));
@@ -156,14 +156,14 @@ impl Server {
                     sleep(delay).await;
                     server.respond_with_faults(&caller, &call, &request).await
                 };
-                server.unless_stopped(late).await
+                server.run_unless_stopped(late).await
             });
             return in_flight.await?;
         }
         ApiServer::wait_while_request_is_delayed(&self.api, self.clock, &request).await;
         let response = self.api.lock().handle(self.clock.now(), &request);
         Ok(match response {
-            ApiResponse::Reply(reply) => reply_response(reply),
+            ApiResponse::Reply(reply) => reply_to_http_response(reply),
             ApiResponse::Watch(watch) => self.watch_response(self.events(watch)),
         })
     }
@@ -185,21 +185,21 @@ impl Server {
         call: &ApiRequest,
         request: &Request,
     ) -> Result<HttpResponse, BoxError> {
-        if let Some(error) = self.faults.take_failure(call) {
+        if let Some(error) = self.faults.trigger_error_fault(call) {
             self.trace.record("fault", format_args!("{call} → {}", error.code));
-            return Ok(reply_response(error.into()));
+            return Ok(reply_to_http_response(error.into()));
         }
         ApiServer::wait_while_request_is_delayed(&self.api, self.clock, request).await;
         // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
         let Some(response) = self.handle(caller, call, request) else { return pending().await };
-        if response.code() < 300 && self.faults.take_lost_reply(call) {
+        if response.code() < 300 && self.faults.trigger_lost_reply_fault(call) {
             self.trace.record("fault", format_args!("the reply to {call} is lost"));
             return Err(io::Error::from(io::ErrorKind::ConnectionReset).into());
         }
         Ok(match response {
-            ApiResponse::Reply(reply) => reply_response(reply),
+            ApiResponse::Reply(reply) => reply_to_http_response(reply),
             ApiResponse::Watch(watch) => {
-                let from = (!has_flag(request, "sendInitialEvents")).then_some(watch.cursor);
+                let from = (!has_query_flag(request, "sendInitialEvents")).then_some(watch.cursor);
                 let events = self.faults.apply_to_watch(call, from, self.events(watch));
                 self.watch_response(match caller.process() {
                     Some(process) => process.clone().silence_when_killed(events),
@@ -241,6 +241,6 @@ impl Server {
     }
 }
 
-fn reply_response(reply: Reply) -> HttpResponse {
+fn reply_to_http_response(reply: Reply) -> HttpResponse {
     reply.into_http().map(BodyExt::boxed_unsync)
 }

@@ -64,16 +64,16 @@ impl EventRecorder {
         }
     }
 
-    /// Records an Event about an object. `what` is the Event's type and reason.
+    /// Records an Event about an object. `type_and_reason` is the Event's type and reason.
     pub fn record(
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
         about: &Value,
-        what: (&str, &str),
+        type_and_reason: (&str, &str),
         message: &str,
     ) {
-        self.record_for_field(api, now, about, "", what, message);
+        self.record_for_field(api, now, about, "", type_and_reason, message);
     }
 
     /// Records an Event about the part of an object at the field path `field`.

@@ -102,10 +102,11 @@ impl Controller for NodeLifecycleController {
 }
 
 impl NodeLifecycleController {
-    /// Returns the time at which to mark a node as unreachable. The grace period starts at `since`, when the node's
-    /// heartbeats stopped. Nodes are checked periodically, so the result is the first check once that period ends.
-    fn time_to_mark_unreachable(&self, since: Timestamp) -> Timestamp {
-        let deadline = since + self.grace;
+    /// Returns the time at which to mark a node as unreachable. The grace period starts at `last_heartbeat`, when the
+    /// node's heartbeats stopped. Nodes are checked periodically, so the result is the first check once that period
+    /// ends.
+    fn time_to_mark_unreachable(&self, last_heartbeat: Timestamp) -> Timestamp {
+        let deadline = last_heartbeat + self.grace;
         let period = self.period.as_nanos().max(1);
         let wait = (-deadline.as_nanosecond()).rem_euclid(period);
         deadline + SignedDuration::from_nanos(i64::try_from(wait).unwrap_or(0))

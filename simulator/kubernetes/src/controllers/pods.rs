@@ -28,18 +28,18 @@ pub fn is_running_and_ready(pod: &Value) -> bool {
     phase(pod) == "Running" && is_ready(pod)
 }
 
-/// Returns when the pod will have been ready for `min_ready` seconds, or `None` if it is not ready.
+/// Returns when the pod will have been ready for `min_ready_seconds`, or `None` if it is not ready.
 #[must_use]
-pub fn available_at(pod: &Value, min_ready: i64) -> Option<Timestamp> {
+pub fn available_at(pod: &Value, min_ready_seconds: i64) -> Option<Timestamp> {
     let ready = pod.condition("Ready").filter(|entry| entry["status"] == "True")?;
     let since = timestamp_from_json(&ready["lastTransitionTime"])?;
-    Some(since + SignedDuration::from_secs(min_ready))
+    Some(since + SignedDuration::from_secs(min_ready_seconds))
 }
 
-/// Whether the pod has been ready for `min_ready` seconds.
+/// Whether the pod has been ready for `min_ready_seconds`.
 #[must_use]
-pub fn is_available(pod: &Value, min_ready: i64, now: Timestamp) -> bool {
-    is_ready(pod) && (min_ready == 0 || available_at(pod, min_ready).is_some_and(|at| at <= now))
+pub fn is_available(pod: &Value, min_ready_seconds: i64, now: Timestamp) -> bool {
+    is_ready(pod) && (min_ready_seconds == 0 || available_at(pod, min_ready_seconds).is_some_and(|at| at <= now))
 }
 
 #[must_use]

@@ -20,7 +20,7 @@ use crate::api::{
     resource::{PODS, REPLICA_SETS},
 };
 
-pub(super) const REPLICA_FAILURE: &str = "ReplicaFailure";
+pub(super) const REPLICA_FAILURE_CONDITION: &str = "ReplicaFailure";
 const DELETION_COST_ANNOTATION: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ fn delete_excess_pods(
     if excess == 0 {
         return Ok(());
     }
-    let related = related_pods(cluster, set);
+    let related = pods_of_sibling_replica_sets(cluster, set);
     let mut sorted = active.to_vec();
     workload::sort_for_deletion(&mut sorted, |pod| {
         let cost = pod.annotation(DELETION_COST_ANNOTATION).and_then(|it| it.parse::<i32>().ok());
@@ -95,7 +95,7 @@ fn delete_excess_pods(
 }
 
 /// Returns the active pods of all ReplicaSets that have the same controller as `set`.
-fn related_pods(cluster: &ControllerClient, set: &Value) -> Vec<Arc<Value>> {
+fn pods_of_sibling_replica_sets(cluster: &ControllerClient, set: &Value) -> Vec<Arc<Value>> {
     let Some(owner) = set.controller_uid() else { return Vec::new() };
     let mut siblings = cluster.list(&REPLICA_SETS, Some(set.namespace()));
     siblings.retain(|sibling| sibling.controller_uid() == Some(owner));
@@ -126,14 +126,14 @@ fn with_status(
     workload::set_status_counts(&mut updated, &counts);
     updated["status"]["replicas"] = active.len().into();
     // The condition keeps the first error of a series.
-    if failure.is_some() != set.condition(REPLICA_FAILURE).is_some() {
+    if failure.is_some() != set.condition(REPLICA_FAILURE_CONDITION).is_some() {
         let condition = failure.map(|(reason, error)| {
             json!({
-                "type": REPLICA_FAILURE, "status": "True", "reason": reason,
+                "type": REPLICA_FAILURE_CONDITION, "status": "True", "reason": reason,
                 "message": error.message, "lastTransitionTime": timestamp_to_json(now),
             })
         });
-        workload::replace_condition(&mut updated, REPLICA_FAILURE, condition);
+        workload::replace_condition(&mut updated, REPLICA_FAILURE_CONDITION, condition);
     }
     updated
 }

@@ -88,17 +88,18 @@ pub(super) fn build_pod(owner: &Value) -> Value {
     json!({"metadata": metadata, "spec": template["spec"]})
 }
 
-/// Creates `missing` copies of `pod` for the workload `owner`, and records an Event for each. Stops at the first error.
+/// Creates `missing_count` copies of `pod` for the workload `owner`, and records an Event for each. Stops at the first
+/// error.
 pub(super) fn create_pods(
     cluster: &mut ControllerClient,
     owner: &Value,
     pod: &Value,
     active: i64,
-    missing: i64,
+    missing_count: i64,
 ) -> ApiResult {
-    let allowed = missing.min(MAX_ACTIVE_PODS - active).max(0);
+    let allowed = missing_count.min(MAX_ACTIVE_PODS - active).max(0);
     let mut outcome = Ok(());
-    if allowed < missing {
+    if allowed < missing_count {
         let what =
             format!("a {} with more than {MAX_ACTIVE_PODS} active pods", owner.text("/kind"));
         let error = ApiError::not_modelled(what);

@@ -22,28 +22,28 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns the full back-off delay if that much time has not yet passed since `failed`. Returns `None` if the retry
-    /// may start.
+    /// Returns the full back-off delay if that much time has not yet passed since `failed_at`. Returns `None` if the
+    /// retry may start.
     #[must_use]
     pub fn delay_if_backing_off(
         &self,
-        failed: Timestamp,
+        failed_at: Timestamp,
         now: Timestamp,
     ) -> Option<SignedDuration> {
-        let entry = self.unexpired_entry(failed)?;
-        (now.duration_since(failed) < entry.pause).then_some(entry.pause)
+        let entry = self.unexpired_entry(failed_at)?;
+        (now.duration_since(failed_at) < entry.pause).then_some(entry.pause)
     }
 
-    /// Records a retry at `now` of an attempt that failed at `failed`. This lengthens the next back-off delay.
-    pub fn record_retry(&mut self, failed: Timestamp, now: Timestamp) {
+    /// Records a retry at `now` of an attempt that failed at `failed_at`. This lengthens the next back-off delay.
+    pub fn record_retry(&mut self, failed_at: Timestamp, now: Timestamp) {
         let doubled = |entry: &BackoffEntry| (entry.pause * 2).min(MAX_BACKOFF_DELAY);
-        let pause = self.unexpired_entry(failed).map_or(INITIAL_BACKOFF_DELAY, doubled);
+        let pause = self.unexpired_entry(failed_at).map_or(INITIAL_BACKOFF_DELAY, doubled);
         self.entry = Some(BackoffEntry { pause, updated: now });
     }
 
-    fn unexpired_entry(&self, failed: Timestamp) -> Option<&BackoffEntry> {
+    fn unexpired_entry(&self, failed_at: Timestamp) -> Option<&BackoffEntry> {
         let entry = self.entry.as_ref()?;
-        (failed.duration_since(entry.updated) <= BACKOFF_RESET_PERIOD).then_some(entry)
+        (failed_at.duration_since(entry.updated) <= BACKOFF_RESET_PERIOD).then_some(entry)
     }
 }
 

@@ -62,7 +62,7 @@ impl ContainerWorker {
     }
 
     /// Creates a worker for a container that can never run because its probe is unusable.
-    pub(super) fn new_blocked(container: &Value, why: &UnsupportedSpec) -> Self {
+    pub(super) fn new_unstartable(container: &Value, why: &UnsupportedSpec) -> Self {
         let reason = "CreateContainerConfigError".to_owned();
         let blocked = Some(WaitingReason { reason, message: why.to_string() });
         Self { blocked, ..Self::without_probes(container) }

@@ -69,7 +69,7 @@ pub(super) struct PodWorker {
 impl PodWorker {
     pub(super) fn new(pod: Arc<Value>, context: &mut PodContext) -> Self {
         let now = context.now();
-        let stage_at = context.sample_time_after(context.timings.mount);
+        let stage_at = context.time_after_random_delay(context.timings.mount);
         let mut worker = Self {
             stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
@@ -169,7 +169,7 @@ impl PodWorker {
             Ok(volumes) => {
                 self.volumes = volumes;
                 self.stage = PodStage::Networking;
-                self.stage_at = Some(context.sample_time_after(context.timings.sandbox));
+                self.stage_at = Some(context.time_after_random_delay(context.timings.sandbox));
             }
             Err(why) => {
                 context.cluster.record_warning(&self.pod, "FailedMount", &why.to_string());
@@ -210,7 +210,7 @@ impl PodWorker {
             Err(why) => {
                 let message = format!("Failed to create pod sandbox: {why}");
                 context.cluster.record_warning(&self.pod, "FailedCreatePodSandBox", &message);
-                self.stage_at = Some(context.sample_time_after(SYNC_RETRY_DELAY));
+                self.stage_at = Some(context.time_after_random_delay(SYNC_RETRY_DELAY));
             }
         }
     }
@@ -243,7 +243,7 @@ impl PodWorker {
         let is_blocked = self.has_container_unable_to_start();
         let again = if is_blocked { SYNC_RETRY_DELAY } else { context.timings.sync };
         if self.stage != PodStage::Finished {
-            self.sync_at = Some(context.sample_time_after(again));
+            self.sync_at = Some(context.time_after_random_delay(again));
         }
     }
 
@@ -326,7 +326,7 @@ impl PodWorker {
             pod["status"] = status;
             match context.cluster.update_status(&PODS, pod) {
                 Ok(pod) => self.pod = pod,
-                Err(_) => self.sync_at = Some(context.sample_time_after(context.timings.kubelet)),
+                Err(_) => self.sync_at = Some(context.time_after_random_delay(context.timings.kubelet)),
             }
         }
         for container in &mut self.containers {
@@ -348,7 +348,7 @@ impl PodWorker {
             let message = "Pod sandbox changed, it will be killed and re-created.";
             context.cluster.record_event(&self.pod, "SandboxChanged", message);
             self.stage = PodStage::Networking;
-            self.stage_at = Some(context.sample_time_after(context.timings.sandbox));
+            self.stage_at = Some(context.time_after_random_delay(context.timings.sandbox));
         }
         self.schedule_teardown_if_stopped(context);
     }
@@ -381,9 +381,9 @@ fn new_container_workers(pod: &Value, now: Timestamp) -> Vec<ContainerWorker> {
     let unusable = find_unsupported_feature(pod);
     let specs = pod.items("/spec/initContainers").iter().chain(pod.items("/spec/containers"));
     let workers = specs.map(|spec| match &unusable {
-        Some(why) => ContainerWorker::new_blocked(spec, why),
+        Some(why) => ContainerWorker::new_unstartable(spec, why),
         None => ContainerWorker::new(spec, now)
-            .unwrap_or_else(|why| ContainerWorker::new_blocked(spec, &why)),
+            .unwrap_or_else(|why| ContainerWorker::new_unstartable(spec, &why)),
     });
     workers.collect()
 }

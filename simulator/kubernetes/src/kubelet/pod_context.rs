@@ -38,7 +38,7 @@ impl PodContext<'_, '_> {
         self.cluster.now()
     }
 
-    pub(super) fn sample_time_after(&mut self, delay: DelayRange) -> Timestamp {
+    pub(super) fn time_after_random_delay(&mut self, delay: DelayRange) -> Timestamp {
         self.cluster.now() + self.draw.sample_delay(delay)
     }
 

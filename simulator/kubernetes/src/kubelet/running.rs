@@ -67,7 +67,7 @@ impl PodWorker {
             let Some(end) = container.observed_exit() else {
                 // The preceding init container has just succeeded.
                 if container.state == ActualContainerState::Fresh && container.start_at.is_none() {
-                    let at = context.sample_time_after(context.timings.container_start);
+                    let at = context.time_after_random_delay(context.timings.container_start);
                     self.containers[index].start_at = Some(at);
                 }
                 continue;
@@ -95,7 +95,7 @@ impl PodWorker {
         let container = &mut self.containers[index];
         let Some(pause) = container.crash.delay_if_backing_off(failed, now) else {
             container.crash.record_retry(failed, now);
-            container.start_at = Some(context.sample_time_after(context.timings.container_start));
+            container.start_at = Some(context.time_after_random_delay(context.timings.container_start));
             return;
         };
         // The back-off appears in the status only at the next sync, as on a real node, where the status is written
@@ -236,7 +236,7 @@ impl PodWorker {
 
     /// Schedules a pod sync that will try again to start the container at `index`.
     fn schedule_retry(&mut self, index: usize, context: &mut PodContext) {
-        let at = context.sample_time_after(SYNC_RETRY_DELAY);
+        let at = context.time_after_random_delay(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
         self.schedule_sync(at);
     }

@@ -49,7 +49,7 @@ impl PodWorker {
         }
         self.update_reported_states(context.now());
         self.stage = PodStage::Leaving;
-        self.stage_at = Some(context.sample_time_after(context.timings.teardown));
+        self.stage_at = Some(context.time_after_random_delay(context.timings.teardown));
     }
 
     /// Returns the pod's termination grace period, which is at least two seconds.
@@ -85,27 +85,27 @@ impl PodWorker {
 }
 
 /// Begins to stop a container: records a `Killing` event, sends SIGTERM after the `preStop` hook, and schedules SIGKILL
-/// for the time `until`.
+/// for the time `kill_deadline`.
 pub(super) fn terminate_container(
     context: &mut PodContext,
     pod: &Value,
     (container, id): (&mut ContainerWorker, ContainerId),
-    why: &str,
-    until: Timestamp,
+    event_message: &str,
+    kill_deadline: Timestamp,
 ) {
     let event = ("Normal", "Killing");
-    context.cluster.record_container_event(pod, &container.name, event, why);
+    context.cluster.record_container_event(pod, &container.name, event, event_message);
     let key = (pod.namespace(), pod.name());
     context.cluster.trace(format_args!("stop {}/{} {}", key.0, key.1, container.name));
     container.stopping = true;
     let Some(sleep) = pre_stop_sleep(pod, &container.name) else {
-        container.kill_at = Some(until);
+        container.kill_at = Some(kill_deadline);
         return context.runtime.signal(id, Signal::Terminate);
     };
     // The hook counts towards the grace period, but the container always gets the minimum after it.
-    let hook_ends = until.min(context.now() + sleep);
+    let hook_ends = kill_deadline.min(context.now() + sleep);
     container.terminate_at = Some(hook_ends);
-    container.kill_at = Some(until.max(hook_ends + MIN_GRACE_PERIOD));
+    container.kill_at = Some(kill_deadline.max(hook_ends + MIN_GRACE_PERIOD));
 }
 
 /// Returns how long the container's `preStop` hook sleeps. The kubelet skips the hook if there is no grace period.

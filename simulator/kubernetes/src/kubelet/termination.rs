@@ -14,18 +14,19 @@ const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
 const MAX_LOG_LINES: usize = 80;
 
-/// Returns a container's termination message, which may be empty. `written` is the content of `/dev/termination-log`.
-/// `containers` is the number of containers in the pod, which share one size limit for their messages.
+/// Returns a container's termination message, which may be empty. `termination_log` is the content of
+/// `/dev/termination-log`. `container_count` is the number of containers in the pod, which share one size limit for
+/// their messages.
 pub(super) fn termination_message(
     container: &Value,
-    containers: usize,
-    code: i32,
-    written: String,
+    container_count: usize,
+    exit_code: i32,
+    termination_log: String,
     log: impl FnOnce() -> Vec<String>,
 ) -> String {
-    let message = if written.is_empty() {
+    let message = if termination_log.is_empty() {
         let uses_log = container["terminationMessagePolicy"] == "FallbackToLogsOnError";
-        if !uses_log || code == 0 {
+        if !uses_log || exit_code == 0 {
             return String::new();
         }
         let lines = log();
@@ -33,9 +34,9 @@ pub(super) fn termination_message(
         let text = tail.iter().flat_map(|line| [line.as_str(), "\n"]).collect();
         last_bytes(text, MAX_LOG_FALLBACK_BYTES)
     } else {
-        last_bytes(written, MAX_TERMINATION_LOG_BYTES)
+        last_bytes(termination_log, MAX_TERMINATION_LOG_BYTES)
     };
-    first_bytes(message, MAX_POD_MESSAGE_BYTES / containers.max(1))
+    first_bytes(message, MAX_POD_MESSAGE_BYTES / container_count.max(1))
 }
 
 fn last_bytes(mut text: String, limit: usize) -> String {

@@ -25,17 +25,17 @@ use crate::{
 #[error("MountVolume.SetUp failed for volume \"{volume}\" : {why}")]
 pub struct MountError {
     volume: String,
-    why: MountCause,
+    why: MountFailureCause,
 }
 
 impl MountError {
     pub(super) fn is_not_modelled(&self) -> bool {
-        matches!(self.why, MountCause::NotModelled(_))
+        matches!(self.why, MountFailureCause::NotModelled(_))
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum MountCause {
+enum MountFailureCause {
     /// The volume's source is missing or not ready.
     #[error("{0}")]
     Unavailable(String),
@@ -132,19 +132,19 @@ fn resolve_volume(
     pod: &Value,
     volume: &Value,
     addresses: &PodAddresses,
-) -> Result<Volume, MountCause> {
+) -> Result<Volume, MountFailureCause> {
     let source = |kind: &str| Some(&volume[kind]).filter(|source| source.is_object());
     if let Some(source) = source("configMap") {
         let name = source.text("/name");
         let found = api.get(&CONFIG_MAPS, pod.namespace(), name);
         return config_map_or_secret_volume(found.as_deref(), source, ("configmap", name))
-            .map_err(MountCause::Unavailable);
+            .map_err(MountFailureCause::Unavailable);
     }
     if let Some(source) = source("secret") {
         let name = source.text("/secretName");
         let found = api.get(&SECRETS, pod.namespace(), name);
         return config_map_or_secret_volume(found.as_deref(), source, ("secret", name))
-            .map_err(MountCause::Unavailable);
+            .map_err(MountFailureCause::Unavailable);
     }
     if let Some(source) = source("projected") {
         return projected_volume(api, pod, source, addresses);
@@ -157,12 +157,12 @@ fn resolve_volume(
     }
     if let Some(source) = source("persistentVolumeClaim") {
         return persistent_volume(api, pod, source.text("/claimName"))
-            .map_err(MountCause::Unavailable);
+            .map_err(MountFailureCause::Unavailable);
     }
     let kinds = volume.as_object().into_iter().flatten();
     let kinds: Vec<&str> =
         kinds.map(|(kind, _)| kind.as_str()).filter(|kind| *kind != "name").collect();
-    Err(MountCause::NotModelled(format!("a volume of kind {}", kinds.join(", "))))
+    Err(MountFailureCause::NotModelled(format!("a volume of kind {}", kinds.join(", "))))
 }
 
 fn config_map_or_secret_volume(
@@ -201,7 +201,7 @@ fn projected_volume(
     pod: &Value,
     source: &Value,
     addresses: &PodAddresses,
-) -> Result<Volume, MountCause> {
+) -> Result<Volume, MountFailureCause> {
     let mut all = FileContents::new();
     for part in source.items("/sources") {
         if part["serviceAccountToken"].is_object() {
@@ -217,7 +217,7 @@ fn projected_volume(
         match resolve_volume(api, pod, &as_volume, addresses)? {
             Volume::Files(files) => all.extend(files),
             _ => {
-                return Err(MountCause::NotModelled(
+                return Err(MountFailureCause::NotModelled(
                     "a projected volume with an unsupported kind of source".to_owned(),
                 ));
             }
@@ -230,12 +230,12 @@ fn downward_api_files(
     pod: &Value,
     source: &Value,
     addresses: &PodAddresses,
-) -> Result<FileContents, MountCause> {
+) -> Result<FileContents, MountFailureCause> {
     let mut files = FileContents::new();
     for item in source.items("/items") {
         let path = item.text("/fieldRef/fieldPath");
         let value = resolve_field_ref(pod, path, addresses)
-            .map_err(|_| MountCause::NotModelled(format!("the downward API fieldPath {path}")))?;
+            .map_err(|_| MountFailureCause::NotModelled(format!("the downward API fieldPath {path}")))?;
         files.insert(item.text("/path").to_owned(), value.into_bytes());
     }
     Ok(files)

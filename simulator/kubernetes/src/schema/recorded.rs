@@ -113,7 +113,7 @@ fn replay_recorded_scenario(scenario: &Value) {
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled = expected_with_our_managers(before.as_ref(), &found, expected);
+                    let settled = expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
                     assert_same_managed_fields(&settled, expected, &what);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
@@ -148,7 +148,7 @@ fn replay_recorded_scenario(scenario: &Value) {
 
 /// Returns the recorded object `expected`, but with the `managedFields` of the simulator's result, `found`. If only
 /// their timestamps differ from `before`, restores the old timestamps, as the real API server does.
-fn expected_with_our_managers(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
+fn expected_with_simulated_managed_fields(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
@@ -215,18 +215,18 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
     }
 }
 
-/// Returns a copy of `object` without the fields, at any depth, that are missing from `like`.
-fn keep_fields_present_in(object: &Value, like: &Value) -> Value {
-    match (object, like) {
-        (Value::Object(object), Value::Object(like)) => {
+/// Returns a copy of `object` without the fields, at any depth, that are missing from `reference`.
+fn keep_fields_present_in(object: &Value, reference: &Value) -> Value {
+    match (object, reference) {
+        (Value::Object(object), Value::Object(reference)) => {
             let both = object.iter().filter_map(|(name, value)| {
-                Some((name.clone(), keep_fields_present_in(value, like.get(name)?)))
+                Some((name.clone(), keep_fields_present_in(value, reference.get(name)?)))
             });
             Value::Object(both.collect())
         }
-        (Value::Array(object), Value::Array(like)) if object.len() == like.len() => {
-            let pairs = object.iter().zip(like);
-            pairs.map(|(object, like)| keep_fields_present_in(object, like)).collect()
+        (Value::Array(object), Value::Array(reference)) if object.len() == reference.len() => {
+            let pairs = object.iter().zip(reference);
+            pairs.map(|(object, reference)| keep_fields_present_in(object, reference)).collect()
         }
         _ => object.clone(),
     }

@@ -28,7 +28,7 @@ pub(super) fn enable_simulation_on_thread(seed: u64, now: Duration) {
 }
 
 /// Sets this thread's simulated time. Does nothing unless the thread called [`enable_simulation_on_thread`].
-pub(super) fn set_now(now: Duration) {
+pub(super) fn set_simulated_time(now: Duration) {
     if SIMULATED_NOW.get().is_some() {
         SIMULATED_NOW.set(Some(now));
     }

@@ -98,6 +98,6 @@ impl RuntimeStartInstant {
 
     /// Sets this thread's simulated system time to `epoch` plus the time elapsed in tokio. Call it inside the runtime.
     pub(super) fn sync_with_tokio(self, epoch: Duration) {
-        interpose::set_now(epoch + self.0.elapsed());
+        interpose::set_simulated_time(epoch + self.0.elapsed());
     }
 }

@@ -172,7 +172,7 @@ impl Net for LoopbackNet {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
             self.shared.links.stop_reads_from(host);
         }
-        self.shared.hosts.end_boot(host);
+        self.shared.hosts.abort_tasks_of_killed_host(host);
         self.shared.links.close_host_sockets(host);
         self.record_trace(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
     }
@@ -204,10 +204,10 @@ impl Net for LoopbackNet {
     }
 }
 
-/// Connects from `own`, so that the peer can identify the calling host.
-async fn connect_from(own: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
+/// Connects from `source_ip`, so that the peer can identify the calling host.
+async fn connect_from(source_ip: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
-    socket.bind(SocketAddr::new(own, 0))?;
+    socket.bind(SocketAddr::new(source_ip, 0))?;
     let stream = socket.connect(to).await?;
     stream.set_nodelay(true)?;
     Ok(stream)

@@ -144,12 +144,12 @@ impl Links {
         }
     }
 
-    /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
-    pub(super) fn set_extra_latency(&mut self, from: IpAddr, to: IpAddr, by: Duration) {
-        if by.is_zero() {
+    /// Adds `delay` to the latency from `from` to `to`. Zero removes the extra latency.
+    pub(super) fn set_extra_latency(&mut self, from: IpAddr, to: IpAddr, delay: Duration) {
+        if delay.is_zero() {
             self.extra_latency.remove(&(from, to));
         } else {
-            self.extra_latency.insert((from, to), by);
+            self.extra_latency.insert((from, to), delay);
         }
     }
 

@@ -105,15 +105,16 @@ impl SimNet {
         Self { shared: Arc::new(shared), options }
     }
 
-    /// Adds hooks to a tokio runtime `builder` to track each task's host. `also` is called before each poll of a task.
+    /// Adds hooks to a tokio runtime `builder` to track each task's host. `on_poll` is called before each poll of a
+    /// task.
     #[cfg(tokio_unstable)]
-    pub fn add_task_hooks(&self, builder: &mut Builder, also: impl Fn() + Send + Sync + 'static) {
+    pub fn add_task_hooks(&self, builder: &mut Builder, on_poll: impl Fn() + Send + Sync + 'static) {
         let tracker = || self.shared.tracker.clone();
         let (spawned, enter, leave, ended) = (tracker(), tracker(), tracker(), tracker());
         builder
             .on_task_spawn(move |task| spawned.on_spawn(task.id()))
             .on_before_task_poll(move |task| {
-                also();
+                on_poll();
                 enter.before_poll(task.id());
             })
             .on_after_task_poll(move |_| leave.after_poll())
@@ -184,12 +185,12 @@ impl SimNet {
         passes && !self.shared.hosts.is_paused(to)
     }
 
-    /// Adds `by` to the latency from `from` to `to`. Zero removes the extra latency.
-    pub fn set_extra_latency(&self, from: HostId, to: HostId, by: Duration) {
+    /// Adds `delay` to the latency from `from` to `to`. Zero removes the extra latency.
+    pub fn set_extra_latency(&self, from: HostId, to: HostId, delay: Duration) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
-        self.shared.with_switch(|switch| switch.links.set_extra_latency(from_ip, to_ip, by));
+        self.shared.with_switch(|switch| switch.links.set_extra_latency(from_ip, to_ip, delay));
         let link = self.describe_link(from, to);
-        self.shared.record_trace(format_args!("extra latency of link {link} set to {by:?}"));
+        self.shared.record_trace(format_args!("extra latency of link {link} set to {delay:?}"));
     }
 
     /// Sets the bandwidth of each connection. It affects only how long one etcd member takes to send a large database
@@ -278,8 +279,8 @@ impl Net for SimNet {
         }
         let ip = self.shared.hosts.ip(host);
         self.shared.with_switch(|switch| switch.reset_connections(Instant::now(), ip, death));
-        self.shared.hosts.end_boot(host);
-        self.shared.wake_pump();
+        self.shared.hosts.abort_tasks_of_killed_host(host);
+        self.shared.wake_packet_forwarding();
         self.shared
             .record_trace(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
     }
@@ -303,7 +304,7 @@ impl Net for SimNet {
     fn heal(&self, from: HostId, to: HostId) {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
         self.shared.with_switch(|switch| switch.links.heal(Instant::now(), from_ip, to_ip));
-        self.shared.wake_pump();
+        self.shared.wake_packet_forwarding();
         self.shared
             .record_trace(format_args!("partition healed: {}", self.describe_link(from, to)));
     }
@@ -331,7 +332,7 @@ impl SimNetState {
         self.switch.lock().is_some()
     }
 
-    fn wake_pump(&self) {
+    fn wake_packet_forwarding(&self) {
         self.wake.notify();
     }
 

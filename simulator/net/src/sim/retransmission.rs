@@ -26,12 +26,12 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
-    /// Returns when TCP retransmits `packet`, which a partition held from `lost` until `now`, and stalls the packet's
-    /// connection until then. Returns `None` (no delay) for a pure ACK or a non-TCP packet.
+    /// Returns when TCP retransmits `packet`, which a partition held from `blocked_at` until `now`, and stalls the
+    /// packet's connection until then. Returns `None` (no delay) for a pure ACK or a non-TCP packet.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,
-        lost: Instant,
+        blocked_at: Instant,
         packet: &Packet,
     ) -> Option<Instant> {
         let Transport::Tcp(segment) = &packet.payload else { return None };
@@ -40,7 +40,7 @@ impl RetransmitTimers {
         }
         let first = if segment.flags.syn { INITIAL_SYN_RTO } else { MIN_RTO };
         let end = source_and_destination(packet, segment);
-        Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(lost, first, now)))
+        Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(blocked_at, first, now)))
     }
 
     /// Returns the time until which `packet` must wait, if its connection is waiting to retransmit.

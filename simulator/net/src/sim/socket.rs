@@ -57,7 +57,7 @@ impl<S> Drop for KernelSocket<S> {
         if self.shared.is_installed() {
             turmoil_net::set_current(self.kernel);
             drop(inner);
-            self.shared.wake_pump();
+            self.shared.wake_packet_forwarding();
         } else {
             // The kernel is gone, so `drop` cannot close the socket. Leaking is safe: it holds only a descriptor
             // number.
@@ -91,7 +91,7 @@ pub(super) async fn dial(
     let stream = poll_fn(|context| {
         ready!(shared.poll_may_open_socket(boot, context));
         let result = dial.select_kernel_and_get_socket().as_mut().poll(context);
-        shared.wake_pump();
+        shared.wake_packet_forwarding();
         result
     })
     .await?;
@@ -145,7 +145,7 @@ impl AsyncRead for SimStream {
         let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_read(context, buffer);
         // Only a read this large can make the kernel announce a larger window.
         if buffer.filled().len() - before >= 32 << 10 {
-            self.0.shared.wake_pump();
+            self.0.shared.wake_packet_forwarding();
         }
         result
     }
@@ -159,7 +159,7 @@ impl AsyncWrite for SimStream {
     ) -> Poll<io::Result<usize>> {
         ready!(self.0.poll_host_running(context))?;
         let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_write(context, buffer);
-        self.0.shared.wake_pump();
+        self.0.shared.wake_packet_forwarding();
         result
     }
 
@@ -170,7 +170,7 @@ impl AsyncWrite for SimStream {
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.0.poll_host_running(context))?;
         let result = Pin::new(self.0.select_kernel_and_get_socket()).poll_shutdown(context);
-        self.0.shared.wake_pump();
+        self.0.shared.wake_packet_forwarding();
         result
     }
 }

@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr, thread, time::Duration};
 use serde_json::json;
 use tokio::sync::oneshot;
 
-use super::endpoint::ApiEndpoint;
+use super::endpoint::PlaygroundApiProxy;
 use crate::{
     determinism::Simulation,
     kubernetes::api::resource::SECRETS,
@@ -89,7 +89,7 @@ async fn run_cluster(
         // The operator stops when its handle is dropped.
         let _operator = start_operator(&sim.world).await.map_err(ServeError::World)?;
         let _ = ready.send(address);
-        Err(listen_failed(ApiEndpoint::new(sim.clone()).serve(listener).await))
+        Err(listen_failed(PlaygroundApiProxy::new(sim.clone()).serve(listener).await))
     };
     tokio::select! {
         result = serve => result,

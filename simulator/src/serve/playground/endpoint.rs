@@ -31,13 +31,13 @@ type ResponseBody = Either<Incoming, Full<Bytes>>;
 
 /// Serves the Kubernetes API to programs on this machine.
 #[derive(Clone)]
-pub(super) struct ApiEndpoint {
+pub(super) struct PlaygroundApiProxy {
     sim: SimWorld,
     /// The channel for opening a connection to the simulated API server: send it one end of an in-memory stream.
     api_server: mpsc::UnboundedSender<Stream>,
 }
 
-impl ApiEndpoint {
+impl PlaygroundApiProxy {
     pub(super) fn new(sim: SimWorld) -> Self {
         let (api_server, connections) = mpsc::unbounded_channel();
         sim.world.serve_api_on_listener(Box::new(PipeListener(connections)));

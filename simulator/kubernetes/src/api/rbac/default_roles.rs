@@ -6,14 +6,14 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 /// The verbs, API group and resources of a rule. Lists are separated by spaces, and `core` stands for the core group.
-type RuleRow = (&'static str, &'static str, &'static str);
+type CompactPolicyRule = (&'static str, &'static str, &'static str);
 
 const READ_VERBS: &str = "get list watch";
 const WRITE_VERBS: &str = "create delete deletecollection patch update";
 const READ_WRITE_VERBS: &str = "create delete deletecollection get list patch update watch";
-const POD_ACCESS: &str = "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
+const SENSITIVE_READ_RESOURCES: &str = "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
 
-const VIEW_RULES: &[RuleRow] = &[
+const VIEW_RULES: &[CompactPolicyRule] = &[
     (
         READ_VERBS,
         "core",
@@ -49,8 +49,8 @@ const VIEW_RULES: &[RuleRow] = &[
     (READ_VERBS, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
-const EDIT_RULES: &[RuleRow] = &[
-    (READ_VERBS, "core", POD_ACCESS),
+const EDIT_RULES: &[CompactPolicyRule] = &[
+    (READ_VERBS, "core", SENSITIVE_READ_RESOURCES),
     ("impersonate", "core", "serviceaccounts"),
     (WRITE_VERBS, "core", "pods pods/attach pods/exec pods/portforward pods/proxy"),
     ("create", "core", "pods/eviction"),
@@ -81,17 +81,17 @@ const EDIT_RULES: &[RuleRow] = &[
     (WRITE_VERBS, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
-const ADMIN_RULES: &[RuleRow] = &[
+const ADMIN_RULES: &[CompactPolicyRule] = &[
     ("create", "authorization.k8s.io", "localsubjectaccessreviews"),
     (READ_WRITE_VERBS, "rbac.authorization.k8s.io", "rolebindings roles"),
 ];
 
-const BASIC_USER_RULES: &[RuleRow] = &[
+const BASIC_USER_RULES: &[CompactPolicyRule] = &[
     ("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
     ("create", "authentication.k8s.io", "selfsubjectreviews"),
 ];
 
-const AUTH_DELEGATOR_RULES: &[RuleRow] = &[
+const AUTH_DELEGATOR_RULES: &[CompactPolicyRule] = &[
     ("create", "authentication.k8s.io", "tokenreviews"),
     ("create", "authorization.k8s.io", "subjectaccessreviews"),
 ];
@@ -162,8 +162,8 @@ fn user_facing_roles() -> Vec<Value> {
     objects.collect()
 }
 
-fn resource_rules(rows: &[RuleRow]) -> Vec<Value> {
-    let rule = |(verbs, group, resources): &RuleRow| {
+fn resource_rules(rows: &[CompactPolicyRule]) -> Vec<Value> {
+    let rule = |(verbs, group, resources): &CompactPolicyRule| {
         let group = if *group == "core" { "" } else { group };
         json!({"verbs": split_words(verbs), "apiGroups": [group], "resources": split_words(resources)})
     };

@@ -26,7 +26,7 @@ impl ApiServer {
         live: Option<&Value>,
     ) -> ApiResult {
         let Some(user) = writer.user.filter(|user| !user.is_privileged()) else { return Ok(()) };
-        if r.group != ROLES.group || live.is_some_and(|live| has_same_content(object, live)) {
+        if r.group != ROLES.group || live.is_some_and(|live| differs_only_in_gc_metadata(object, live)) {
             return Ok(());
         }
         let why = if matches!(&*r.kind, "Role" | "ClusterRole") {
@@ -35,7 +35,7 @@ impl ApiServer {
             if self.has_permission(user, "escalate", r, object.namespace(), name) {
                 return Ok(());
             }
-            self.role_escalation(user, object, live)
+            self.describe_role_escalation(user, object, live)
         } else {
             let (role, _) = referenced_role_location(object);
             let name = object.text("/roleRef/name");
@@ -70,7 +70,7 @@ impl ApiServer {
         self.decide_access(user, &request).allowed
     }
 
-    fn role_escalation(&self, user: &User, role: &Value, live: Option<&Value>) -> Option<String> {
+    fn describe_role_escalation(&self, user: &User, role: &Value, live: Option<&Value>) -> Option<String> {
         let rules: Vec<&Value> = role.items("/rules").iter().collect();
         self.describe_escalation(user, role.namespace(), &rules).or_else(|| {
             // An aggregation rule can collect any permission.
@@ -112,7 +112,7 @@ impl ApiServer {
 }
 
 /// Whether an update leaves the object unchanged, apart from the metadata that garbage collection uses.
-fn has_same_content(object: &Value, live: &Value) -> bool {
+fn differs_only_in_gc_metadata(object: &Value, live: &Value) -> bool {
     let content = |object: &Value| {
         let mut content = object.clone();
         for field in ["ownerReferences", "finalizers", "managedFields"] {

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 pub(super) use self::{
     attributes::{RequestAttributes, ResourceAttributes},
-    rules::strings,
+    rules::string_items,
     user::User,
 };
 use super::{
@@ -79,7 +79,7 @@ impl ApiServer {
         let mut errors = Vec::new();
         for grant in self.grants(user, request.namespace()) {
             match self.referenced_rules(grant.binding) {
-                Some(rules) if rules.iter().any(|rule| rules::allows(rule, request)) => {
+                Some(rules) if rules.iter().any(|rule| rules::rule_allows_request(rule, request)) => {
                     return Decision { allowed: true, reason: format!("RBAC: allowed by {grant}") };
                 }
                 Some(_) => {}

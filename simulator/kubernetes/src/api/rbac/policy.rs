@@ -32,7 +32,7 @@ impl ApiServer {
         let cluster_wide = self.rbac_objects(&CLUSTER_ROLE_BINDINGS, "");
         cluster_wide.chain(self.rbac_objects(&ROLE_BINDINGS, namespace)).filter_map(|binding| {
             let mut subjects = binding["subjects"].as_array()?.iter();
-            let subject = subjects.find(|subject| is_subject(user, subject, binding))?;
+            let subject = subjects.find(|subject| subject_matches_user(user, subject, binding))?;
             Some(Grant { binding, subject })
         })
     }
@@ -63,20 +63,20 @@ impl ApiServer {
 
     /// Returns the distinct rules of the ClusterRoles that the `aggregationRule` of `role` selects.
     pub(crate) fn aggregated_rules<'a>(&'a self, role: &'a Value) -> Vec<&'a Value> {
-        self.aggregate(role, &[])
+        self.collect_aggregated_rules(role, &[])
     }
 
     /// Returns the rules of `role`. The aggregation controller fills in only stored ClusterRoles, so the rules of an
     /// aggregated role outside storage, such as the default `admin`, are computed here.
     fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         if role["aggregationRule"].is_object() && role.uid().is_empty() {
-            return self.aggregate(role, parents);
+            return self.collect_aggregated_rules(role, parents);
         }
         role["rules"].as_array().into_iter().flatten().collect()
     }
 
     /// Collects the rules that the `aggregationRule` of `role` selects. Skips the roles in `parents`, to avoid cycles.
-    fn aggregate<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
+    fn collect_aggregated_rules<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         let parents = [parents, &[role.name()]].concat();
         let mut candidates = BTreeMap::new();
         for other in self.rbac_objects(&CLUSTER_ROLES, "") {
@@ -118,7 +118,7 @@ pub(super) fn referenced_role_location(binding: &Value) -> (&'static Resource, &
     }
 }
 
-fn is_subject(user: &User, subject: &Value, binding: &Value) -> bool {
+fn subject_matches_user(user: &User, subject: &Value, binding: &Value) -> bool {
     let name = subject["name"].as_str().unwrap_or_default();
     match subject["kind"].as_str() {
         Some("User") => user.name == name,

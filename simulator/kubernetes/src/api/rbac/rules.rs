@@ -7,24 +7,24 @@ use serde_json::Value;
 use super::{RequestAttributes, ResourceAttributes};
 
 /// Returns the strings of a JSON array. A missing array is empty.
-pub(crate) fn strings(list: &Value) -> impl Iterator<Item = &str> + Clone {
+pub(crate) fn string_items(list: &Value) -> impl Iterator<Item = &str> + Clone {
     list.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-pub(super) fn allows(rule: &Value, request: &RequestAttributes) -> bool {
-    let lists = |field: &str, item: &str| strings(&rule[field]).any(|it| it == "*" || it == item);
+pub(super) fn rule_allows_request(rule: &Value, request: &RequestAttributes) -> bool {
+    let lists = |field: &str, item: &str| string_items(&rule[field]).any(|it| it == "*" || it == item);
     match request {
         RequestAttributes::Resource(request) => {
             lists("apiGroups", &request.group)
                 && lists("verbs", &request.verb)
-                && strings(&rule["resources"]).any(|it| matches_resource(it, request))
+                && string_items(&rule["resources"]).any(|it| matches_resource(it, request))
                 && matches_name(rule, &request.name)
         }
         RequestAttributes::NonResource { verb, path } => {
             let matches_path = |url: &str| {
                 url == path || (url.ends_with('*') && path.starts_with(url.trim_end_matches('*')))
             };
-            lists("verbs", verb) && strings(&rule["nonResourceURLs"]).any(matches_path)
+            lists("verbs", verb) && string_items(&rule["nonResourceURLs"]).any(matches_path)
         }
     }
 }
@@ -42,7 +42,7 @@ fn matches_resource(pattern: &str, request: &ResourceAttributes) -> bool {
 }
 
 fn matches_name(rule: &Value, name: &str) -> bool {
-    let mut names = strings(&rule["resourceNames"]).peekable();
+    let mut names = string_items(&rule["resourceNames"]).peekable();
     names.peek().is_none() || names.any(|it| it == name)
 }
 
@@ -50,8 +50,8 @@ fn matches_name(rule: &Value, name: &str) -> bool {
 pub(super) fn missing_permissions(held: &[&Value], requested: &[&Value]) -> BTreeSet<String> {
     let mut missing = BTreeSet::new();
     let mut verbs_by_target: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for permission in requested.iter().flat_map(|rule| single_permissions(rule)) {
-        if held.iter().any(|rule| allows(rule, &permission)) {
+    for permission in requested.iter().flat_map(|rule| split_into_permissions(rule)) {
+        if held.iter().any(|rule| rule_allows_request(rule, &permission)) {
             continue;
         }
         match permission {
@@ -83,15 +83,15 @@ pub(super) fn format_go_strings(list: &[String]) -> String {
 
 /// Splits an RBAC rule into permissions with one verb and one target each. Wildcards are not expanded, so a user needs
 /// a wildcard in order to grant one.
-fn single_permissions(rule: &Value) -> Vec<RequestAttributes> {
-    let mut names: Vec<&str> = strings(&rule["resourceNames"]).collect();
+fn split_into_permissions(rule: &Value) -> Vec<RequestAttributes> {
+    let mut names: Vec<&str> = string_items(&rule["resourceNames"]).collect();
     if names.is_empty() {
         names.push("");
     }
     let mut permissions = Vec::new();
-    for verb in strings(&rule["verbs"]) {
-        for group in strings(&rule["apiGroups"]) {
-            for resource in strings(&rule["resources"]) {
+    for verb in string_items(&rule["verbs"]) {
+        for group in string_items(&rule["apiGroups"]) {
+            for resource in string_items(&rule["resources"]) {
                 let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
                 permissions.extend(names.iter().map(|name| {
                     RequestAttributes::Resource(ResourceAttributes {
@@ -105,7 +105,7 @@ fn single_permissions(rule: &Value) -> Vec<RequestAttributes> {
                 }));
             }
         }
-        permissions.extend(strings(&rule["nonResourceURLs"]).map(|path| {
+        permissions.extend(string_items(&rule["nonResourceURLs"]).map(|path| {
             RequestAttributes::NonResource { verb: verb.to_owned(), path: path.to_owned() }
         }));
     }

@@ -49,14 +49,14 @@ impl ApiServer {
         check_type_meta(r, &mut object)?;
         let mut warnings = self.decode_request_object(writer, r, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
-        let result = self.create_decoded(writer, r, object);
+        let result = self.create_decoded_object(writer, r, object);
         if let Ok(object) = &result {
             warnings.extend((r.rules.warn)(object));
         }
         WriteOutcome::from_result(result, warnings)
     }
 
-    fn create_decoded(
+    fn create_decoded_object(
         &mut self,
         writer: &WriteContext,
         r: &Resource,

@@ -116,7 +116,7 @@ impl ApiServer {
             }
         }
         check_custom_resource_size(writer, r, &object)?;
-        Ok(self.commit_or_remove(writer, r, object, live))
+        Ok(self.store_or_finish_deletion(writer, r, object, live))
     }
 
     fn validate_change(
@@ -144,7 +144,7 @@ impl ApiServer {
     }
 
     /// Stores the object if it changed, or removes it if it is terminating and nothing blocks its deletion any more.
-    fn commit_or_remove(
+    fn store_or_finish_deletion(
         &mut self,
         writer: &WriteContext,
         r: &Resource,
@@ -202,11 +202,11 @@ fn check_preconditions(
     Ok(())
 }
 
-/// Fails with a conflict if `object` sets a UID that differs from the existing object's UID. `stored` is the existing
-/// object's UID, or is empty if there is no such object.
-pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult<()> {
+/// Fails with a conflict if `object` sets a UID that differs from the existing object's UID. `stored_uid` is the
+/// existing object's UID, or is empty if there is no such object.
+pub(crate) fn check_uid(r: &Resource, object: &Value, stored_uid: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
-    if uid.is_empty() || uid == stored {
+    if uid.is_empty() || uid == stored_uid {
         return Ok(());
     }
     let namespace = match object.namespace() {
@@ -219,7 +219,7 @@ pub(crate) fn check_uid(r: &Resource, object: &Value, stored: &str) -> ApiResult
         _ => format!("{}/{}", r.group, r.plural),
     };
     let why = format!(
-        "StorageError: invalid object, Code: 4, Key: /registry/{prefix}{namespace}/{name}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {stored}"
+        "StorageError: invalid object, Code: 4, Key: /registry/{prefix}{namespace}/{name}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {stored_uid}"
     );
     Err(ApiError::conflict(r, name, why))
 }

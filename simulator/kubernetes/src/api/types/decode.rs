@@ -154,16 +154,16 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `finest`. `finest` is in units of
-    /// 10^-9. For example, resource lists use 10^6, because Kubernetes rounds them to `1m`
+    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `precision`. `precision` is in
+    /// units of 10^-9. For example, resource lists use 10^6, because Kubernetes rounds them to `1m`
     /// (`SetDefaults_ResourceList`).
-    fn decode_quantity(&self, value: &mut Value, finest: i128) -> DecodeResult {
+    fn decode_quantity(&self, value: &mut Value, precision: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
             _ => return Err(self.type_error(value, &GoType::Quantity)),
         };
-        let Some(canonical) = quantity::canonicalize_quantity(&text, finest) else {
+        let Some(canonical) = quantity::canonicalize_quantity(&text, precision) else {
             let rule = "^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$";
             let message = format!("quantities must match the regular expression '{rule}'");
             return Err(DecodeError(message));

@@ -35,7 +35,7 @@ impl ApiServer {
             }
             DeleteOutcome::Gone(object) => self.object_response(call, &target.r, 200, &object),
             DeleteOutcome::Marked(object) => {
-                let code = if options.accepted_only { 202 } else { 200 };
+                let code = if options.replies_202_if_pending { 202 } else { 200 };
                 self.object_response(call, &target.r, code, &object)
             }
         }?;
@@ -95,7 +95,7 @@ struct ParsedDeleteOptions {
     options: DeleteOptions,
     dry_run: bool,
     /// Whether a deletion that is still pending gets the status `202 Accepted` instead of `200 OK`.
-    accepted_only: bool,
+    replies_202_if_pending: bool,
 }
 
 fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOptions> {
@@ -136,7 +136,7 @@ fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOption
     };
     let dry_run_in_body = given["dryRun"].as_array().is_some_and(|dry| !dry.is_empty());
     let dry_run = dry_run_in_body || query.is_dry_run("DeleteOptions")?;
-    Ok(ParsedDeleteOptions { options, dry_run, accepted_only: orphan == Some(false) })
+    Ok(ParsedDeleteOptions { options, dry_run, replies_202_if_pending: orphan == Some(false) })
 }
 
 fn success_status(r: &Resource, object: &Value) -> Value {

@@ -30,7 +30,7 @@ pub(crate) fn check_list_options(query: &Query) -> ApiResult<()> {
         let why = "sendInitialEvents is forbidden for list";
         causes.push(StatusCause::forbidden("sendInitialEvents", why));
     }
-    fail_if_any_cause(&causes)
+    reject_invalid_list_options(&causes)
 }
 
 pub(crate) fn check_watch_options(query: &Query) -> ApiResult<()> {
@@ -54,9 +54,9 @@ pub(crate) fn check_watch_options(query: &Query) -> ApiResult<()> {
     if query.get("continue").is_some() {
         causes.push(StatusCause::forbidden(VERSION_MATCH_PARAM, MATCH_AND_CONTINUE_ERROR));
     }
-    fail_if_any_cause(&causes)
+    reject_invalid_list_options(&causes)
 }
 
-fn fail_if_any_cause(causes: &[StatusCause]) -> ApiResult<()> {
+fn reject_invalid_list_options(causes: &[StatusCause]) -> ApiResult<()> {
     if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid_options("ListOptions", causes)) }
 }

@@ -75,7 +75,7 @@ impl ApiServer {
             bookmarks: call.query.is_flag_true("allowWatchBookmarks"),
             start,
             cursor,
-            known: cursor,
+            client_revision: cursor,
             deadline: call.now,
             next_bookmark: None,
             finished: false,

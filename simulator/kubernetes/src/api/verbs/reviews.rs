@@ -8,7 +8,7 @@ use crate::{
     api::{
         ApiError, ApiResult, ApiServer, Resource, StatusCause,
         error::join_error_messages,
-        rbac::{RequestAttributes, ResourceAttributes, User, strings},
+        rbac::{RequestAttributes, ResourceAttributes, User, string_items},
         resource::ROLES,
         wire::{json, response::Reply},
     },
@@ -67,7 +67,7 @@ impl ApiServer {
             "SelfSubjectAccessReview" => caller,
             _ => &User {
                 name: spec.text("/user").to_owned(),
-                groups: strings(&spec["groups"]).map(str::to_owned).collect(),
+                groups: string_items(&spec["groups"]).map(str::to_owned).collect(),
             },
         };
         let request = reviewed_request(spec, user).map_err(|cause| {

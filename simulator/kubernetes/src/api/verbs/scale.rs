@@ -162,13 +162,13 @@ fn server_side_apply_to_scale(
 /// Builds the 500 error for a server-side apply to a custom resource's `scale`. kube-apiserver (up to 1.34) fails such
 /// an apply in two cases: the apply changes the replica count, or no field manager owns the replica count yet.
 fn crd_scale_apply_error(
-    what: &str,
+    failed_step: &str,
     scale: &Resource,
     (namespace, name): (&str, &str),
 ) -> ApiError {
     let version = scale.api_version();
     let message = format!(
-        "failed to {what} ({namespace}/{name}; {version}, Kind=Scale) to proper version: request to convert CR to an invalid group/version: {version}"
+        "failed to {failed_step} ({namespace}/{name}; {version}, Kind=Scale) to proper version: request to convert CR to an invalid group/version: {version}"
     );
     ApiError::new(500, "", message)
 }

@@ -41,7 +41,7 @@ pub struct Watch {
     pub(crate) cursor: u64,
     /// The revision that the client is known to have: the watch's starting revision, or that of its initial events.
     /// Periodic bookmarks are sent only after the watch has advanced past this revision.
-    pub(crate) known: u64,
+    pub(crate) client_revision: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
     pub(crate) finished: bool,
@@ -82,7 +82,7 @@ impl Watch {
             self.push_initial_events(api, now, &mut lines);
             self.push_change_events(api, now, &mut lines);
             self.push_bookmark_if_due(now, &mut lines);
-            if self.custom && !api.registry.is_crd_unchanged(&self.resource) {
+            if self.custom && !api.registry.matches_current_crd(&self.resource) {
                 self.deadline = self.deadline.min(now + WATCH_END_DELAY_ON_CRD_CHANGE);
             }
         }
@@ -116,7 +116,7 @@ impl Watch {
             lines.push(self.renderer.render_event(now, "ADDED", &object));
         }
         self.cursor = api.store.revision();
-        self.known = self.cursor;
+        self.client_revision = self.cursor;
         if self.bookmarks {
             lines.push(self.encode_bookmark(now, json!({"k8s.io/initial-events-end": "true"})));
         }
@@ -137,9 +137,9 @@ impl Watch {
         self.cursor = self.cursor.max(api.store.revision());
     }
 
-    /// Ends the watch with `410 Expired`, because the changes up to `since` are no longer available.
-    fn end_with_expired_error(&mut self, since: u64, lines: &mut Vec<Bytes>) {
-        let why = format!("too old resource version: {} ({since})", self.cursor);
+    /// Ends the watch with `410 Expired`, because the changes up to `oldest_revision` are no longer available.
+    fn end_with_expired_error(&mut self, oldest_revision: u64, lines: &mut Vec<Bytes>) {
+        let why = format!("too old resource version: {} ({oldest_revision})", self.cursor);
         lines.push(encode_error_event(&ApiError::expired(why)));
         self.finished = true;
     }
@@ -185,7 +185,7 @@ impl Watch {
         }
         self.next_bookmark = next_bookmark_time(now, self.deadline);
         // Skip the bookmark if the client already knows the current revision.
-        if self.bookmarks && self.cursor > self.known {
+        if self.bookmarks && self.cursor > self.client_revision {
             lines.push(self.encode_bookmark(now, Value::Null));
         }
     }

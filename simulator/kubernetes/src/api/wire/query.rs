@@ -64,15 +64,15 @@ impl Query {
         self.get("resourceVersion").map(parse).transpose()
     }
 
-    /// Whether the request has `dryRun=All`. Any other value is an error that names `options`.
-    pub(crate) fn is_dry_run(&self, options: &str) -> ApiResult<bool> {
+    /// Whether the request has `dryRun=All`. Any other value is an error that names `options_kind`.
+    pub(crate) fn is_dry_run(&self, options_kind: &str) -> ApiResult<bool> {
         match self.get("dryRun") {
             None => Ok(false),
             Some("All") => Ok(true),
             Some(other) => {
                 let message = format!("Unsupported value: [{other:?}]: supported values: \"All\"");
                 let cause = StatusCause::new("FieldValueNotSupported", "dryRun", message);
-                Err(ApiError::invalid_options(options, &[cause]))
+                Err(ApiError::invalid_options(options_kind, &[cause]))
             }
         }
     }

@@ -136,15 +136,15 @@ impl<'a> RestartCheck<'a> {
     }
 
     fn compare_runs(&self) -> Result<Vec<ApiRequest>, RestartError> {
-        let expected = self.run_once(&WriteLog::killing_after(None))?;
+        let expected = self.run_once(&WriteLog::with_kill_after_write(None))?;
         // A second undisturbed run keeps random values from being blamed on a restart.
-        let repeated = self.run_once(&WriteLog::killing_after(None))?;
+        let repeated = self.run_once(&WriteLog::with_kill_after_write(None))?;
         if let Some(diff) = state::diff(&expected.states, &repeated.states) {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
         for number in 1..=expected.writes.max(repeated.writes) {
-            let log = WriteLog::killing_after(Some(number));
+            let log = WriteLog::with_kill_after_write(Some(number));
             let failed = |failure| RestartError { restart: log.write_before_kill(), failure };
             let actual = self.run_once(&log).map_err(failed)?;
             if let Some(diff) = state::diff(&expected.states, &actual.states) {
@@ -177,7 +177,7 @@ impl<'a> RestartCheck<'a> {
             if !requests.is_empty() {
                 return Err(RestartFailure::Denied { requests });
             }
-            check_all_served(log.unserved_requests())?;
+            check_nothing_unsupported(log.unserved_requests())?;
             outcome
         };
         panics::catch_all_panics(|| runtime.block_on(run))
@@ -218,7 +218,7 @@ impl<'a> RestartCheck<'a> {
             }
             self.wait_until_settled(log).await?;
             let api = cluster.server.api.lock();
-            check_all_served(state::unmodelled_features(&api))?;
+            check_nothing_unsupported(state::unmodelled_features(&api))?;
             ages.record(&api, &format!("after {}", state::step_name(number)));
             states.push(ClusterState::capture(&api, log.generated_names(), &ages, &self.ignored));
         }
@@ -237,21 +237,21 @@ impl<'a> RestartCheck<'a> {
 
     async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {
         let next_attempt = || log.wait_for_more_attempts_than(log.attempt_count());
-        let quiet = async { while timeout(self.quiet_time(), next_attempt()).await.is_ok() {} };
+        let quiet = async { while timeout(self.quiet_period_with_restart_delay(), next_attempt()).await.is_ok() {} };
         timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
     /// Returns how long the controller must make no write to count as settled, plus its downtime during a restart.
-    fn quiet_time(&self) -> Duration {
+    fn quiet_period_with_restart_delay(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }
 
     fn time_limit(&self) -> Duration {
-        self.quiet_time().saturating_mul(MAX_QUIET_PERIODS)
+        self.quiet_period_with_restart_delay().saturating_mul(MAX_QUIET_PERIODS)
     }
 }
 
-fn check_all_served(unserved: BTreeSet<String>) -> Result<(), RestartFailure> {
+fn check_nothing_unsupported(unserved: BTreeSet<String>) -> Result<(), RestartFailure> {
     let what: Vec<String> = unserved.into_iter().collect();
     if what.is_empty() { Ok(()) } else { Err(RestartFailure::NotServed { what }) }
 }

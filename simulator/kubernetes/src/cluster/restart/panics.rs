@@ -14,8 +14,8 @@ thread_local! {
 /// Runs `body`, and fails with the message of the first panic on this thread, even if `body` caught it.
 pub(super) fn catch_all_panics<T>(body: impl FnOnce() -> T) -> Result<T, String> {
     // Stable tokio has no other way to learn of a panic in a detached task.
-    static WRAP_HOOK: Once = Once::new();
-    WRAP_HOOK.call_once(|| {
+    static INSTALL_PANIC_HOOK: Once = Once::new();
+    INSTALL_PANIC_HOOK.call_once(|| {
         let previous = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             // This fails only while the thread is exiting.

@@ -41,7 +41,7 @@ pub(super) struct WriteLog(watch::Sender<WriteLogState>);
 
 impl WriteLog {
     /// Creates a log that kills the controller after the write with this number, counted from 1.
-    pub(super) fn killing_after(number: Option<usize>) -> Self {
+    pub(super) fn with_kill_after_write(number: Option<usize>) -> Self {
         Self(watch::Sender::new(WriteLogState { kill_after: number, ..WriteLogState::default() }))
     }
 
@@ -140,7 +140,7 @@ impl Process {
                 self.log.0.send_modify(|record| record.attempts.push(attempt()));
             }
         }
-        if !changes.iter().any(|change| state::is_compared(change.resource_id())) {
+        if !changes.iter().any(|change| state::is_resource_compared(change.resource_id())) {
             return;
         }
         self.log.0.send_modify(|record| {

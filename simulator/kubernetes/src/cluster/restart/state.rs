@@ -22,13 +22,13 @@ use crate::{
 };
 
 /// Stands in for the random suffix of a `generateName` name, so that names compare equal across runs.
-const GENERATED_SUFFIX: &str = "*****";
+const GENERATED_SUFFIX_PLACEHOLDER: &str = "*****";
 
 /// Replaces the random `generateName` suffix in the name of an object that no longer exists.
-const DELETED_SUFFIX: &str = "#####";
+const DELETED_SUFFIX_PLACEHOLDER: &str = "#####";
 
 /// Fields whose values are not compared, because the API server, the scheduler or a kubelet assigns them.
-const ASSIGNED_FIELDS: [&str; 8] = [
+const CLUSTER_ASSIGNED_FIELDS: [&str; 8] = [
     "containerID",
     "healthCheckNodePort",
     "hostIP",
@@ -81,14 +81,14 @@ pub(super) fn unmodelled_features(api: &ApiServer) -> BTreeSet<String> {
     unmodelled.map(|it| it.text("/message").to_owned()).collect()
 }
 
-pub(super) fn is_compared(resource_id: &str) -> bool {
+pub(super) fn is_resource_compared(resource_id: &str) -> bool {
     resource_id != EVENTS.id && resource_id != LEASES.id
 }
 
 /// Returns the object's name if the API server generated it.
 pub(super) fn generated_name(object: &Value) -> Option<String> {
     let (name, prefix) = (object.name(), object.text("/metadata/generateName"));
-    let kept = name.get(..name.len().checked_sub(GENERATED_SUFFIX.len())?)?;
+    let kept = name.get(..name.len().checked_sub(GENERATED_SUFFIX_PLACEHOLDER.len())?)?;
     // The API server truncates a prefix that would make the name longer than a DNS label.
     let is_generated = kept == prefix || (name.len() == 63 && prefix.starts_with(kept));
     (is_generated && !prefix.is_empty()).then(|| name.to_owned())
@@ -104,11 +104,11 @@ impl ClusterState {
         ignored: &[(String, String)],
     ) -> Self {
         let resources = api.resources();
-        let compared = resources.iter().filter(|resource| is_compared(&resource.id));
+        let compared = resources.iter().filter(|resource| is_resource_compared(&resource.id));
         let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
         let all = objects.iter().flat_map(|(_, objects)| objects);
-        let live = all.filter_map(|object| generated_name(object)).map(|it| (it, GENERATED_SUFFIX));
-        let deleted = generated.into_iter().map(|name| (name, DELETED_SUFFIX));
+        let live = all.filter_map(|object| generated_name(object)).map(|it| (it, GENERATED_SUFFIX_PLACEHOLDER));
+        let deleted = generated.into_iter().map(|name| (name, DELETED_SUFFIX_PLACEHOLDER));
         let mut generated: BTreeMap<String, &str> = deleted.collect();
         generated.extend(live);
         let mut generated: Vec<(String, &str)> = generated.into_iter().collect();
@@ -198,7 +198,7 @@ impl ObjectNormalizer<'_> {
         match key {
             "observedGeneration" if *value == self.object.generation() => "<current>".into(),
             "observedGeneration" => "<outdated>".into(),
-            _ if ASSIGNED_FIELDS.contains(&key) => "<assigned>".into(),
+            _ if CLUSTER_ASSIGNED_FIELDS.contains(&key) => "<assigned>".into(),
             _ => self.normalize_value(value),
         }
     }
@@ -207,7 +207,7 @@ impl ObjectNormalizer<'_> {
         let mut text = text.to_owned();
         for (name, suffix) in self.generated {
             if text.contains(name) {
-                let prefix = &name[..name.len() - GENERATED_SUFFIX.len()];
+                let prefix = &name[..name.len() - GENERATED_SUFFIX_PLACEHOLDER.len()];
                 text = text.replace(name, &format!("{prefix}{suffix}"));
             }
         }

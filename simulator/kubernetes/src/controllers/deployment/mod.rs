@@ -116,7 +116,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Returns the indexes of the ReplicaSets that have an earlier template, oldest first.
-    fn old_sets(&self) -> Vec<usize> {
+    fn old_replica_set_indexes(&self) -> Vec<usize> {
         (0..self.sets.len()).filter(|index| Some(*index) != self.new).collect()
     }
 
@@ -130,7 +130,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Returns the sum of an integer field over all ReplicaSets.
-    fn sum_over_sets(&self, pointer: &str) -> i64 {
+    fn sum_over_replica_sets(&self, pointer: &str) -> i64 {
         self.sets.iter().map(|set| integer_at(set, pointer)).sum()
     }
 }

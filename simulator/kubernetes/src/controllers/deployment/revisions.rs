@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{DeploymentSync, status::Progress};
+use super::{DeploymentSync, status::ProgressingReason};
 use crate::{
     api::resource::REPLICA_SETS,
     controllers::{
@@ -65,7 +65,7 @@ impl DeploymentSync<'_, '_> {
         set_annotation(&mut self.deployment, REVISION_ANNOTATION, revision(&self.sets[new]));
         if self.deployment.condition("Progressing").is_none() {
             let message = format!("Found new replica set {:?}", self.sets[new].name());
-            self.set_progress(Progress::FoundNewReplicaSet, &message);
+            self.set_progress(ProgressingReason::FoundNewReplicaSet, &message);
         }
         Ok(())
     }
@@ -77,7 +77,7 @@ impl DeploymentSync<'_, '_> {
                 set["metadata"]["annotations"][key] = value.clone();
             }
         }
-        let newest_old = self.old_sets().into_iter().map(|old| revision(&self.sets[old])).max();
+        let newest_old = self.old_replica_set_indexes().into_iter().map(|old| revision(&self.sets[old])).max();
         let (current, next) = (revision(set), newest_old.unwrap_or(0) + 1);
         if current < next {
             if current > 0 {
@@ -95,7 +95,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Returns the index of the ReplicaSet of the current template. If there is none, creates it with `size` replicas.
-    pub(super) fn ensure_new_set(&mut self, size: i64) -> ApiResult<usize> {
+    pub(super) fn ensure_new_replica_set(&mut self, size: i64) -> ApiResult<usize> {
         if let Some(new) = self.new {
             return Ok(new);
         }
@@ -109,14 +109,14 @@ impl DeploymentSync<'_, '_> {
         let set = self.cluster.create(&REPLICA_SETS, set).inspect_err(|error| {
             if !is_namespace_terminating(error) {
                 let message = format!("Failed to create new replica set {name:?}: {error}");
-                self.set_progress(Progress::ReplicaSetCreateError, &message);
+                self.set_progress(ProgressingReason::ReplicaSetCreateError, &message);
                 self.cluster.record_warning(&self.deployment, "ReplicaSetCreateError", &message);
             }
         })?;
-        self.record_scaling(&name, 0, size);
+        self.record_scaling_event(&name, 0, size);
         set_annotation(&mut self.deployment, REVISION_ANNOTATION, revision(&set));
         let message = format!("Created new replica set {name:?}");
-        self.set_progress(Progress::NewReplicaSetCreated, &message);
+        self.set_progress(ProgressingReason::NewReplicaSetCreated, &message);
         self.sets.push(set);
         Ok(*self.new.insert(self.sets.len() - 1))
     }
@@ -139,14 +139,14 @@ impl DeploymentSync<'_, '_> {
             "spec": {"selector": selector, "template": template},
         });
         self.copy_settings_to(&mut set);
-        self.write_size_to(&mut set, size);
+        self.set_replicas_and_annotations(&mut set, size);
         set
     }
 
     /// Deletes the oldest ReplicaSets in excess of `revisionHistoryLimit`, unless they still have pods.
     pub(super) fn truncate_history(&mut self) -> ApiResult {
         let limit = integer_at(&self.deployment, "/spec/revisionHistoryLimit");
-        let mut old = self.old_sets();
+        let mut old = self.old_replica_set_indexes();
         old.retain(|index| !self.sets[*index].is_terminating());
         old.sort_by_key(|index| revision(&self.sets[*index]));
         old.truncate(old.len().saturating_sub(usize::try_from(limit).unwrap_or(usize::MAX)));

@@ -9,10 +9,10 @@ use crate::{
 impl DeploymentSync<'_, '_> {
     /// Takes one rolling update step: grows the new ReplicaSet if `maxSurge` leaves room, or else shrinks the old ones.
     pub(super) fn roll_out(&mut self) -> ApiResult {
-        let room = (self.spec.max_replicas - self.sum_over_sets("/spec/replicas")).max(0);
+        let room = (self.spec.max_replicas - self.sum_over_replica_sets("/spec/replicas")).max(0);
         let current = self.new.map_or(0, |new| self.size(new));
         let size = (current + room).min(self.spec.replicas);
-        let new = self.ensure_new_set(size)?;
+        let new = self.ensure_new_replica_set(size)?;
         if self.size(new) == size { self.scale_down_old_sets(new) } else { self.resize(new, size) }
     }
 
@@ -20,11 +20,11 @@ impl DeploymentSync<'_, '_> {
         // New pods that are not available yet use up `maxUnavailable`, so a broken template stops the rollout.
         let starting = self.size(new) - self.available_pods(new);
         let mut removable =
-            self.sum_over_sets("/spec/replicas") - self.spec.min_available - starting;
+            self.sum_over_replica_sets("/spec/replicas") - self.spec.min_available - starting;
         if removable <= 0 {
             return Ok(());
         }
-        for old in self.old_sets() {
+        for old in self.old_replica_set_indexes() {
             let unavailable = (self.size(old) - self.available_pods(old)).clamp(0, removable);
             self.scale_down_by(old, unavailable)?;
             removable -= unavailable;
@@ -32,7 +32,7 @@ impl DeploymentSync<'_, '_> {
         // A ReplicaSet's status still counts the pods that its controller is about to delete.
         let staying = (0..self.sets.len()).map(|it| self.available_pods(it).min(self.size(it)));
         let mut spare = (staying.sum::<i64>() - self.spec.min_available).max(0);
-        for old in self.old_sets() {
+        for old in self.old_replica_set_indexes() {
             let count = self.size(old).min(spare);
             self.scale_down_by(old, count)?;
             spare -= count;
@@ -46,13 +46,13 @@ impl DeploymentSync<'_, '_> {
 
     /// Scales the old ReplicaSets to zero, and the new one up once all old pods have ended.
     pub(super) fn recreate(&mut self) -> ApiResult {
-        for old in self.old_sets() {
+        for old in self.old_replica_set_indexes() {
             self.scale_down_by(old, self.size(old))?;
         }
-        if self.old_sets().into_iter().any(|old| self.may_have_running_pods(old)) {
+        if self.old_replica_set_indexes().into_iter().any(|old| self.may_have_running_pods(old)) {
             return Ok(());
         }
-        let new = self.ensure_new_set(self.spec.replicas)?;
+        let new = self.ensure_new_replica_set(self.spec.replicas)?;
         self.resize(new, self.spec.replicas)
     }
 

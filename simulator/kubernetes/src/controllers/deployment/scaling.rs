@@ -19,11 +19,11 @@ impl DeploymentSync<'_, '_> {
     /// Whether the Deployment's `spec.replicas` has changed since one of its non-empty ReplicaSets was last resized.
     pub(super) fn is_scaling(&self) -> bool {
         let mut desired =
-            self.active_sets().into_iter().filter_map(|it| self.replicas_at_last_resize(it));
+            self.non_empty_replica_set_indexes().into_iter().filter_map(|it| self.replicas_at_last_resize(it));
         desired.any(|desired| desired != self.spec.replicas)
     }
 
-    fn active_sets(&self) -> Vec<usize> {
+    fn non_empty_replica_set_indexes(&self) -> Vec<usize> {
         (0..self.sets.len()).filter(|index| self.size(*index) > 0).collect()
     }
 
@@ -34,7 +34,7 @@ impl DeploymentSync<'_, '_> {
 
     /// Applies `spec.replicas` without advancing a rollout.
     pub(super) fn scale(&mut self) -> ApiResult {
-        let (active, replicas) = (self.active_sets(), self.spec.replicas);
+        let (active, replicas) = (self.non_empty_replica_set_indexes(), self.spec.replicas);
         if active.len() <= 1 {
             let only = active.first().copied().or(self.new).or(self.sets.len().checked_sub(1));
             return only.map_or(Ok(()), |only| self.resize(only, replicas));
@@ -56,7 +56,7 @@ impl DeploymentSync<'_, '_> {
 
     fn scale_proportionally(&mut self, mut active: Vec<usize>) -> ApiResult {
         let allowed = if self.spec.replicas > 0 { self.spec.max_replicas } else { 0 };
-        let change = allowed - self.sum_over_sets("/spec/replicas");
+        let change = allowed - self.sum_over_replica_sets("/spec/replicas");
         // Among ReplicaSets of equal size, the newer one grows first and the older one shrinks first.
         if change > 0 {
             active.reverse();
@@ -91,22 +91,22 @@ impl DeploymentSync<'_, '_> {
 
     pub(super) fn resize(&mut self, index: usize, size: i64) -> ApiResult {
         let (before, mut set) = (self.size(index), (*self.sets[index]).clone());
-        self.write_size_to(&mut set, size);
+        self.set_replicas_and_annotations(&mut set, size);
         if set != *self.sets[index] {
             let set = self.cluster.update(&REPLICA_SETS, set)?;
-            self.record_scaling(set.name(), before, size);
+            self.record_scaling_event(set.name(), before, size);
             self.sets[index] = set;
         }
         Ok(())
     }
 
-    pub(super) fn write_size_to(&self, set: &mut Value, size: i64) {
+    pub(super) fn set_replicas_and_annotations(&self, set: &mut Value, size: i64) {
         set["spec"]["replicas"] = size.into();
         set_annotation(set, DESIRED_REPLICAS_ANNOTATION, self.spec.replicas);
         set_annotation(set, MAX_REPLICAS_ANNOTATION, self.spec.max_replicas);
     }
 
-    pub(super) fn record_scaling(&mut self, set: &str, from: i64, to: i64) {
+    pub(super) fn record_scaling_event(&mut self, set: &str, from: i64, to: i64) {
         if from != to {
             let direction = if to > from { "up" } else { "down" };
             let message = format!("Scaled {direction} replica set {set} from {from} to {to}");

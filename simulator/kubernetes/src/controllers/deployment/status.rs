@@ -7,16 +7,16 @@ use super::DeploymentSync;
 use crate::controllers::{
     object::{Meta, timestamp_from_json, timestamp_to_json},
     queue::Requeue,
-    replica_set::REPLICA_FAILURE,
+    replica_set::REPLICA_FAILURE_CONDITION,
     workload::{integer_at, replace_condition, set_status_counts},
 };
 
-const PROGRESSING: &str = "Progressing";
+const PROGRESSING_CONDITION: &str = "Progressing";
 
 /// The reasons of the `Progressing` condition.
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::enum_variant_names, reason = "the names come from Kubernetes")]
-pub(super) enum Progress {
+pub(super) enum ProgressingReason {
     NewReplicaSetCreated,
     FoundNewReplicaSet,
     ReplicaSetUpdated,
@@ -27,7 +27,7 @@ pub(super) enum Progress {
     DeploymentResumed,
 }
 
-impl Progress {
+impl ProgressingReason {
     fn status(self) -> &'static str {
         match self {
             Self::ReplicaSetCreateError | Self::ProgressDeadlineExceeded => "False",
@@ -40,15 +40,15 @@ impl Progress {
 impl DeploymentSync<'_, '_> {
     /// Updates the replica counts and the `Available` condition.
     pub(super) fn update_counts(&mut self) {
-        let available = self.sum_over_sets("/status/availableReplicas");
+        let available = self.sum_over_replica_sets("/status/availableReplicas");
         let updated = self.new.map_or(0, |new| integer_at(&self.sets[new], "/status/replicas"));
         let counts = [
             ("observedGeneration", self.deployment.generation()),
-            ("replicas", self.sum_over_sets("/status/replicas")),
+            ("replicas", self.sum_over_replica_sets("/status/replicas")),
             ("updatedReplicas", updated),
-            ("readyReplicas", self.sum_over_sets("/status/readyReplicas")),
+            ("readyReplicas", self.sum_over_replica_sets("/status/readyReplicas")),
             ("availableReplicas", available),
-            ("unavailableReplicas", (self.sum_over_sets("/spec/replicas") - available).max(0)),
+            ("unavailableReplicas", (self.sum_over_replica_sets("/spec/replicas") - available).max(0)),
         ];
         set_status_counts(&mut self.deployment, &counts);
         let (status, reason, message) = if available >= self.spec.min_available {
@@ -68,14 +68,14 @@ impl DeploymentSync<'_, '_> {
         let before = self.deployment["status"].clone();
         self.update_counts();
         self.update_progress(&before);
-        let newest_first = self.new.into_iter().chain(self.old_sets());
-        let mut failures = newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE));
+        let newest_first = self.new.into_iter().chain(self.old_replica_set_indexes());
+        let mut failures = newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE_CONDITION));
         match failures.next().cloned() {
             Some(it) => {
                 let (status, reason) = (it.text("/status"), it.text("/reason"));
-                self.set_condition(REPLICA_FAILURE, status, reason, it.text("/message"));
+                self.set_condition(REPLICA_FAILURE_CONDITION, status, reason, it.text("/message"));
             }
-            None => replace_condition(&mut self.deployment, REPLICA_FAILURE, None),
+            None => replace_condition(&mut self.deployment, REPLICA_FAILURE_CONDITION, None),
         }
         let deadline = self.progress_deadline();
         deadline.map_or(Requeue::No, |at| Requeue::At(at + SignedDuration::from_secs(1)))
@@ -83,11 +83,11 @@ impl DeploymentSync<'_, '_> {
 
     fn update_progress(&mut self, before: &Value) {
         if self.spec.progress_deadline.is_none() {
-            return replace_condition(&mut self.deployment, PROGRESSING, None);
+            return replace_condition(&mut self.deployment, PROGRESSING_CONDITION, None);
         }
         let status = &self.deployment["status"];
         // After a complete rollout, pods that fail or are added do not start the deadline again.
-        if old_replicas(status) == 0 && self.has_progress_reason(Progress::NewReplicaSetAvailable) {
+        if old_replicas(status) == 0 && self.has_progress_reason(ProgressingReason::NewReplicaSetAvailable) {
             return;
         }
         let subject = match self.new {
@@ -96,28 +96,28 @@ impl DeploymentSync<'_, '_> {
         };
         if self.is_complete() {
             let message = format!("{subject} has successfully progressed.");
-            self.set_progress(Progress::NewReplicaSetAvailable, &message);
+            self.set_progress(ProgressingReason::NewReplicaSetAvailable, &message);
         } else if has_progressed(before, status) {
             let message = format!("{subject} is progressing.");
             self.write_condition(
-                PROGRESSING,
+                PROGRESSING_CONDITION,
                 "True",
-                &reason_text(Progress::ReplicaSetUpdated),
+                &reason_text(ProgressingReason::ReplicaSetUpdated),
                 &message,
             );
         } else if self.progress_deadline().is_some_and(|at| at < self.cluster.now()) {
             let message = format!("{subject} has timed out progressing.");
-            self.set_progress(Progress::ProgressDeadlineExceeded, &message);
+            self.set_progress(ProgressingReason::ProgressDeadlineExceeded, &message);
         }
     }
 
     /// Returns when a rollout in progress times out.
     fn progress_deadline(&self) -> Option<Timestamp> {
-        let ended = [Progress::NewReplicaSetAvailable, Progress::ProgressDeadlineExceeded];
+        let ended = [ProgressingReason::NewReplicaSetAvailable, ProgressingReason::ProgressDeadlineExceeded];
         if ended.into_iter().any(|reason| self.has_progress_reason(reason)) {
             return None;
         }
-        let since = timestamp_from_json(&self.deployment.condition(PROGRESSING)?["lastUpdateTime"]);
+        let since = timestamp_from_json(&self.deployment.condition(PROGRESSING_CONDITION)?["lastUpdateTime"]);
         since?.checked_add(self.spec.progress_deadline?).ok()
     }
 
@@ -131,25 +131,25 @@ impl DeploymentSync<'_, '_> {
 
     /// Records a pause or a resumption, so that paused time does not count towards the progress deadline.
     pub(super) fn update_paused_condition(&mut self) {
-        if self.has_progress_reason(Progress::ProgressDeadlineExceeded) {
+        if self.has_progress_reason(ProgressingReason::ProgressDeadlineExceeded) {
             return;
         }
         if self.spec.paused {
-            self.set_progress(Progress::DeploymentPaused, "Deployment is paused");
-        } else if self.has_progress_reason(Progress::DeploymentPaused) {
-            self.set_progress(Progress::DeploymentResumed, "Deployment is resumed");
+            self.set_progress(ProgressingReason::DeploymentPaused, "Deployment is paused");
+        } else if self.has_progress_reason(ProgressingReason::DeploymentPaused) {
+            self.set_progress(ProgressingReason::DeploymentResumed, "Deployment is resumed");
         }
     }
 
-    fn has_progress_reason(&self, progress: Progress) -> bool {
+    fn has_progress_reason(&self, progress: ProgressingReason) -> bool {
         self.deployment
-            .condition(PROGRESSING)
+            .condition(PROGRESSING_CONDITION)
             .is_some_and(|it| it["reason"] == reason_text(progress))
     }
 
-    pub(super) fn set_progress(&mut self, progress: Progress, message: &str) {
+    pub(super) fn set_progress(&mut self, progress: ProgressingReason, message: &str) {
         if self.spec.progress_deadline.is_some() {
-            self.set_condition(PROGRESSING, progress.status(), &reason_text(progress), message);
+            self.set_condition(PROGRESSING_CONDITION, progress.status(), &reason_text(progress), message);
         }
     }
 
@@ -173,7 +173,7 @@ impl DeploymentSync<'_, '_> {
     }
 }
 
-fn reason_text(progress: Progress) -> String {
+fn reason_text(progress: ProgressingReason) -> String {
     format!("{progress:?}")
 }
 

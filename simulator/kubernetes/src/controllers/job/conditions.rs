@@ -13,9 +13,9 @@ use crate::controllers::{
 
 /// Pairs of Job condition types. The first is set once the outcome is known, the second once all pods have ended.
 const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] =
-    [(SUCCESS_TARGET, "Complete"), (FAILURE_TARGET, "Failed")];
-const SUCCESS_TARGET: &str = "SuccessCriteriaMet";
-const FAILURE_TARGET: &str = "FailureTarget";
+    [(SUCCESS_CRITERIA_MET_CONDITION, "Complete"), (FAILURE_TARGET_CONDITION, "Failed")];
+const SUCCESS_CRITERIA_MET_CONDITION: &str = "SuccessCriteriaMet";
+const FAILURE_TARGET_CONDITION: &str = "FailureTarget";
 const SUSPENDED_CONDITION: &str = "Suspended";
 
 /// Returns the `Complete` or `Failed` condition of a Job that has finished.
@@ -36,11 +36,11 @@ impl JobSync<'_, '_> {
         let succeeded = integer_at(&self.job, "/status/succeeded");
         let completions = self.job["spec"]["completions"].as_i64().unwrap_or(1);
         let (kind, reason, message) = if self.exceeds_backoff_limit() {
-            (FAILURE_TARGET, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
+            (FAILURE_TARGET_CONDITION, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
         } else if self.active_deadline().is_some_and(|at| at <= self.cluster.now()) {
-            (FAILURE_TARGET, "DeadlineExceeded", "Job was active longer than specified deadline")
+            (FAILURE_TARGET_CONDITION, "DeadlineExceeded", "Job was active longer than specified deadline")
         } else if succeeded >= completions && self.active_pods().is_empty() {
-            (SUCCESS_TARGET, "CompletionsReached", "Reached expected number of succeeded pods")
+            (SUCCESS_CRITERIA_MET_CONDITION, "CompletionsReached", "Reached expected number of succeeded pods")
         } else {
             return;
         };
@@ -71,7 +71,7 @@ impl JobSync<'_, '_> {
         }
         let cause = self.job.condition(target).cloned().unwrap_or_default();
         self.set_condition(last, "True", cause.text("/reason"), cause.text("/message"));
-        if target == SUCCESS_TARGET {
+        if target == SUCCESS_CRITERIA_MET_CONDITION {
             self.job["status"]["completionTime"] = timestamp_to_json(self.cluster.now());
         }
     }

@@ -121,7 +121,7 @@ impl JobSync<'_, '_> {
     fn manage_pods(&mut self) -> ApiResult<Requeue> {
         let mut active = self.active_pods();
         let count = count_matching(&active, |_| true);
-        let desired = self.desired_active(count);
+        let desired = self.desired_active_pod_count(count);
         if desired < count {
             workload::sort_for_deletion(&mut active, |_| ());
             for pod in active.iter().take(usize::try_from(count - desired).unwrap_or(0)) {
@@ -145,7 +145,7 @@ impl JobSync<'_, '_> {
         Ok(Requeue::No)
     }
 
-    fn desired_active(&self, active: i64) -> i64 {
+    fn desired_active_pod_count(&self, active: i64) -> i64 {
         let parallelism = integer_at(&self.job, "/spec/parallelism");
         let succeeded = integer_at(&self.job, "/status/succeeded");
         match self.job["spec"]["completions"].as_i64() {

@@ -123,7 +123,7 @@ fn sync_stateful_set(
     let steps =
         plan::plan_stateful_set_actions(&state.spec, &state.pods, update, &stale, cluster.now());
 
-    let outcome = steps.iter().try_for_each(|step| execute_step(cluster, &state, step));
+    let outcome = steps.iter().try_for_each(|step| execute_action(cluster, &state, step));
     let replaced =
         outcome.is_ok() && steps.iter().any(|step| matches!(step, StatefulSetAction::Replace(_)));
     update_status(cluster, &state, replaced)?;
@@ -169,7 +169,7 @@ fn existing_claims(cluster: &ControllerClient, set: &Value, ordinal: i64) -> Vec
     names.filter_map(find).collect()
 }
 
-fn execute_step(
+fn execute_action(
     cluster: &mut ControllerClient,
     state: &StatefulSetSyncContext,
     step: &StatefulSetAction,

@@ -68,16 +68,16 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Records the differences between `old` and `new`. `how` says whether to treat both as maps, lists or single
+    /// Records the differences between `old` and `new`. `kind` says whether to treat both as maps, lists or single
     /// values. Returns true if they were compared as a whole, and false if their fields or items were compared.
     fn compare_as_kind(
         &mut self,
-        how: TraversalKind,
+        kind: TraversalKind,
         old: Option<&Value>,
         new: Option<&Value>,
         node: &TypeNode,
     ) -> bool {
-        match how {
+        match kind {
             TraversalKind::Map if !(is_empty_map(old) && is_empty_map(new)) => {
                 self.visit_fields(old, new, node);
                 false

@@ -13,15 +13,15 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Deletes from `merged` the fields that were in the `previous` apply by `me` and that no manager owns now.
+/// Deletes from `merged` the fields that were in the `previous` apply by `applier` and that no manager owns now.
 pub(super) fn prune_unapplied_fields(
     merged: &Value,
     previous: &FieldSet,
-    me: &ManagerId,
+    applier: &ManagerId,
     managers: &ManagedFields,
     node: &TypeNode,
 ) -> Value {
-    let still_applied = managers.get(me).map_or_else(FieldSet::default, |entry| entry.set.clone());
+    let still_applied = managers.get(applier).map_or_else(FieldSet::default, |entry| entry.set.clone());
     if previous.difference(&still_applied).is_empty() {
         // Fast path: an operator usually applies the same fields repeatedly.
         return merged.clone();

@@ -17,27 +17,27 @@ use super::{
 };
 use crate::schema::types::TypeSchema;
 
-/// Makes every manager except `me` give up the fields that `change` adds, modifies or removes. Then removes the
+/// Makes every manager except `writer` give up the fields that `change` adds, modifies or removes. Then removes the
 /// managers that own no fields.
 ///
 /// # Errors
 /// Unless `force` is set, fails if another manager owns an added or modified field. `managers` is then unchanged.
 pub(super) fn take_fields_from_other_managers(
     managers: &mut ManagedFields,
-    me: &ManagerId,
+    writer: &ManagerId,
     change: &FieldDiff,
     force: bool,
 ) -> Result<(), Vec<Conflict>> {
     let changed = change.added_or_modified();
     let mut conflicts = Vec::new();
-    for (identity, entry) in managers.iter().filter(|(identity, _)| *identity != me) {
+    for (identity, entry) in managers.iter().filter(|(identity, _)| *identity != writer) {
         let disputed = entry.set.intersection(&changed).paths();
         conflicts.extend(disputed.iter().map(|field| Conflict::new(identity, entry, field)));
     }
     if !force && !conflicts.is_empty() {
         return Err(conflicts);
     }
-    for (_, entry) in managers.iter_mut().filter(|(identity, _)| *identity != me) {
+    for (_, entry) in managers.iter_mut().filter(|(identity, _)| *identity != writer) {
         entry.set = entry.set.difference(&changed).difference(&change.removed);
     }
     managers.retain(|_, entry| !entry.set.is_empty());

@@ -20,7 +20,7 @@ use super::schema::{AdditionalProperties, JsonType, Schema};
 
 /// Where a schema appears: at the root, as a field or list item (`Structure`), or in `allOf` and similar (`Limits`).
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SchemaPosition {
+enum SchemaNesting {
     Root,
     Structure,
     Limits,
@@ -28,7 +28,7 @@ enum SchemaPosition {
 
 pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     let path = SchemaPath::root();
-    let parsed = parse_schema(schema, &path, SchemaPosition::Root)?;
+    let parsed = parse_schema(schema, &path, SchemaNesting::Root)?;
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
         Some(other) => {
@@ -38,7 +38,7 @@ pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     }
 }
 
-fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> SchemaResult<Schema> {
+fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaNesting) -> SchemaResult<Schema> {
     let Some(fields) = schema.as_object() else {
         return Err(path.invalid_error(schema.clone(), "must be a schema"));
     };
@@ -59,25 +59,25 @@ fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> Sch
         all_of: reader.parse_subschemas("allOf")?,
         any_of: reader.parse_subschemas("anyOf")?,
         one_of: reader.parse_subschemas("oneOf")?,
-        not: reader.parse_subschema("not", SchemaPosition::Limits)?,
+        not: reader.parse_subschema("not", SchemaNesting::Limits)?,
         rules: reader.parse_rules()?,
     };
     check_structure(&parsed, path, level)?;
-    if level != SchemaPosition::Limits {
+    if level != SchemaNesting::Limits {
         check_cel_rule_fields(&parsed, path, level)?;
     }
     Ok(parsed)
 }
 
 impl KeywordReader<'_> {
-    fn parse_properties(&self, level: SchemaPosition) -> SchemaResult<BTreeMap<String, Schema>> {
+    fn parse_properties(&self, level: SchemaNesting) -> SchemaResult<BTreeMap<String, Schema>> {
         let path = self.path.child_field("properties");
         let properties = self.fields.get("properties").and_then(Value::as_object);
         let parsed = properties.into_iter().flatten().map(|(name, schema)| {
             // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
-                (SchemaPosition::Root, "metadata") => SchemaPosition::Limits,
-                _ => child_level(level),
+                (SchemaNesting::Root, "metadata") => SchemaNesting::Limits,
+                _ => child_nesting(level),
             };
             Ok((name.clone(), parse_schema(schema, &path.key(name), level)?))
         });
@@ -86,7 +86,7 @@ impl KeywordReader<'_> {
 
     fn parse_additional_properties(
         &self,
-        level: SchemaPosition,
+        level: SchemaNesting,
     ) -> SchemaResult<AdditionalProperties> {
         Ok(match self.fields.get("additionalProperties") {
             None => AdditionalProperties::Unspecified,
@@ -94,7 +94,7 @@ impl KeywordReader<'_> {
             Some(Value::Bool(false)) => AdditionalProperties::None,
             Some(schema) => {
                 let path = self.path.child_field("additionalProperties");
-                AdditionalProperties::Of(Box::new(parse_schema(schema, &path, child_level(level))?))
+                AdditionalProperties::Of(Box::new(parse_schema(schema, &path, child_nesting(level))?))
             }
         })
     }
@@ -102,21 +102,21 @@ impl KeywordReader<'_> {
     fn parse_subschema(
         &self,
         key: &str,
-        level: SchemaPosition,
+        level: SchemaNesting,
     ) -> SchemaResult<Option<Box<Schema>>> {
         let schema = self.fields.get(key).filter(|schema| !schema.is_null());
         let parsed =
-            schema.map(|it| parse_schema(it, &self.path.child_field(key), child_level(level)));
+            schema.map(|it| parse_schema(it, &self.path.child_field(key), child_nesting(level)));
         Ok(parsed.transpose()?.map(Box::new))
     }
 
     fn parse_subschemas(&self, keyword: &str) -> SchemaResult<Vec<Schema>> {
         let path = |i: usize| self.path.child_field(keyword).key(&i.to_string());
         let schemas = self.get_list(keyword).iter().enumerate();
-        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaPosition::Limits)).collect()
+        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaNesting::Limits)).collect()
     }
 }
 
-fn child_level(level: SchemaPosition) -> SchemaPosition {
-    if level == SchemaPosition::Root { SchemaPosition::Structure } else { level }
+fn child_nesting(level: SchemaNesting) -> SchemaNesting {
+    if level == SchemaNesting::Root { SchemaNesting::Structure } else { level }
 }

@@ -80,7 +80,7 @@ impl SchemaPath {
     }
 
     /// Converts a validation error, such as one in a `default`, to a schema error. Prefixes its field with this path.
-    pub(super) fn locate_field_error(&self, mut error: FieldError) -> SchemaError {
+    pub(super) fn field_error_to_schema_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),
             below => self.0.field(below).to_string(),

@@ -14,13 +14,13 @@ use crate::schema::structural::schema::{JsonType, Schema};
 /// `self`, `oldSelf` and those of their fields that have a schema get a type. Any other expression has `None`.
 type InferredType<'a> = Option<(&'a Schema, bool)>;
 
-/// Type-checks a CEL rule. `schema` describes the rule's `self` variable. `object` is true if that variable holds a
-/// whole Kubernetes object, as opposed to one of its fields.
+/// Type-checks a CEL rule. `schema` describes the rule's `self` variable. `is_resource` is true if that variable holds
+/// a whole Kubernetes object, as opposed to one of its fields.
 ///
 /// # Errors
 /// Returns the real API server's message if the rule uses an undefined field or does not evaluate to a boolean.
-pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, object: bool) -> Result<(), String> {
-    match infer_schema(rule, schema, object)? {
+pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, is_resource: bool) -> Result<(), String> {
+    match infer_schema(rule, schema, is_resource)? {
         Some((schema, _)) if schema.kind.is_some_and(|kind| kind != JsonType::Boolean) => {
             Err("cel expression must evaluate to a bool".to_owned())
         }
