@@ -304,14 +304,14 @@ impl World for SimulatedWorld {
         let (kubernetes, state) = (self.kubernetes.clone(), Arc::clone(&self.state));
         let fault = (it.victim.node.clone(), power);
         state.lock().nodes.push(fault.clone());
-        kubernetes.set_node_power(&fault.0, worst_power_state(&state, &fault.0));
+        kubernetes.set_node_power(&fault.0, effective_node_power_state(&state, &fault.0));
         it.add_undo(move || {
             let mut nodes = state.lock();
             if let Some(index) = nodes.nodes.iter().position(|it| *it == fault) {
                 nodes.nodes.swap_remove(index);
             }
             drop(nodes);
-            kubernetes.set_node_power(&fault.0, worst_power_state(&state, &fault.0));
+            kubernetes.set_node_power(&fault.0, effective_node_power_state(&state, &fault.0));
         });
         Ok(())
     }
@@ -322,7 +322,7 @@ impl World for SimulatedWorld {
     }
 }
 
-fn worst_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> NodePowerState {
+fn effective_node_power_state(state: &Mutex<ActiveFaultState>, node: &str) -> NodePowerState {
     use NodePowerState::{KubeletDown, Off, OldFiles, On};
     let state = state.lock();
     let is_active =

@@ -31,31 +31,31 @@ impl PodBackend {
         }
     }
 
-    pub(super) fn kill(&self, it: &ActiveFault) -> WorldResult {
+    pub(super) fn kill(&self, fault: &ActiveFault) -> WorldResult {
         match self {
-            Self::Simulated(pods) => pods.runtime.kill_pod_process(NAMESPACE, &it.victim.pod),
+            Self::Simulated(pods) => pods.runtime.kill_pod_process(NAMESPACE, &fault.victim.pod),
             #[cfg(target_os = "linux")]
-            Self::Processes(faults) => ignore_not_found(faults.kill(NAMESPACE, &it.victim.pod))?,
+            Self::Processes(faults) => ignore_not_found(faults.kill(NAMESPACE, &fault.victim.pod))?,
         }
         Ok(())
     }
 
-    pub(super) fn freeze(&self, it: &ActiveFault) -> WorldResult {
-        let pod = it.victim.pod.clone();
+    pub(super) fn freeze(&self, fault: &ActiveFault) -> WorldResult {
+        let pod = fault.victim.pod.clone();
         match self {
             Self::Simulated(pods) => {
                 if let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &pod) {
                     let net = pods.net.clone();
                     net.pause(host);
-                    it.add_undo(move || net.resume(host));
+                    fault.add_undo(move || net.resume(host));
                 }
                 Ok(())
             }
             #[cfg(target_os = "linux")]
             Self::Processes(faults) => {
                 let for_undo = faults.clone();
-                it.add_undo(move || drop(for_undo.resume(NAMESPACE, &pod)));
-                ignore_not_found(faults.pause(NAMESPACE, &it.victim.pod))
+                fault.add_undo(move || drop(for_undo.resume(NAMESPACE, &pod)));
+                ignore_not_found(faults.pause(NAMESPACE, &fault.victim.pod))
             }
         }
     }
@@ -90,11 +90,11 @@ impl PodBackend {
 
 fn inject_simulated_network_fault(
     pods: &SimPods,
-    it: &ActiveFault,
+    fault: &ActiveFault,
     packets: NetworkFault,
     hosts: &[HostId],
 ) -> WorldResult {
-    let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &it.victim.pod) else { return Ok(()) };
+    let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &fault.victim.pod) else { return Ok(()) };
     let (to_it, from_it) = match packets {
         NetworkFault::Lost { to, from } => (to, from),
         NetworkFault::Late => (true, true),
@@ -102,7 +102,7 @@ fn inject_simulated_network_fault(
     let peers =
         pods.runtime.pod_hosts_in_namespace(NAMESPACE).into_iter().filter(|peer| *peer != host);
     let links = peers.chain(hosts.iter().copied());
-    let only = it.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
+    let only = fault.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
     let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
     let links = links.flat_map(|peer| [(to_it, peer, host), (from_it, host, peer)]);
     let links: Vec<(HostId, HostId)> =
@@ -114,7 +114,7 @@ fn inject_simulated_network_fault(
             NetworkFault::Late => net.set_extra_latency(*from, *to, SLOW_NETWORK_DELAY),
         }
     }
-    it.add_undo(move || {
+    fault.add_undo(move || {
         for (from, to) in &links {
             match packets {
                 NetworkFault::Lost { .. } => net.heal(*from, *to),

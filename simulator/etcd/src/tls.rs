@@ -63,7 +63,7 @@ pub(super) fn server_config(
     let provider = Arc::new(ring::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
-    let builder = match &tls.authorities {
+    let builder = match &tls.trusted_ca_file {
         None => builder.with_no_client_auth(),
         Some(path) => {
             let roots = parse_root_store(&process.read_launch_time_file(path)?);
@@ -82,7 +82,7 @@ fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<Client
     let tls = tls.ok_or("KeyFile and CertFile are not presented")?;
     let (certificate, key) = &tls.client;
     let (chain, key) = load_key_pair(process, certificate, key)?;
-    let trusted = tls.server.authorities.as_ref();
+    let trusted = tls.server.trusted_ca_file.as_ref();
     let trusted = trusted.map(|path| process.read_launch_time_file(path)).transpose()?;
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;

@@ -92,7 +92,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     header_line_with_args(
         "there are <nodes> worker nodes",
         "sets the number of worker nodes, from 2 to 9 (default 3)",
-        |values| number_setting(values, EnvironmentSetting::Nodes),
+        |values| parse_number_setting(values, EnvironmentSetting::Nodes),
     ),
     header_line_without_args(
         "worker nodes have the taint dedicated=etcd : NoSchedule",
@@ -103,29 +103,29 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "clock skew is up to <duration>",
         "some node clocks run ahead and some behind; kubelets use these clocks for the \
          timestamps in pod status",
-        |values| duration_setting(values, EnvironmentSetting::ClockSkew),
+        |values| parse_duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(
         "Kubernetes is <factor> times slower",
         "controllers, the scheduler and kubelets take this many times longer to react; by \
          default a pod starts in about a second",
-        |values| number_setting(values, EnvironmentSetting::KubernetesSlowdown),
+        |values| parse_number_setting(values, EnvironmentSetting::KubernetesSlowdown),
     ),
     header_line_with_args(
         "DNS answers are cached for <duration>",
         "caches DNS answers, including NXDOMAIN, for this long; by default nothing is cached",
-        |values| duration_setting(values, EnvironmentSetting::DnsCache),
+        |values| parse_duration_setting(values, EnvironmentSetting::DnsCache),
     ),
     header_line_with_args(
         "network latency is up to <duration>",
         "sets the maximum one-way latency (default 1ms); the minimum is a fifth of that",
-        |values| duration_setting(values, EnvironmentSetting::Latency),
+        |values| parse_duration_setting(values, EnvironmentSetting::Latency),
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
         "sets how long a snapshot takes to upload or download. Transferring a backup's manifest \
          or log file takes 1% as long",
-        |values| duration_setting(values, EnvironmentSetting::SnapshotTransfer),
+        |values| parse_duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(
         "two operators share a Lease",
@@ -158,11 +158,11 @@ fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<State
     Some(Statement::Cluster(cluster))
 }
 
-fn number_setting(values: &[SlotValue], make: fn(u32) -> EnvironmentSetting) -> Option<Statement> {
+fn parse_number_setting(values: &[SlotValue], make: fn(u32) -> EnvironmentSetting) -> Option<Statement> {
     if let [Number(number)] = values { Some(Statement::Environment(make(*number))) } else { None }
 }
 
-fn duration_setting(
+fn parse_duration_setting(
     values: &[SlotValue],
     make: fn(Span) -> EnvironmentSetting,
 ) -> Option<Statement> {

@@ -27,7 +27,7 @@ pub(crate) struct RunNamespace {
     pub(crate) name: String,
     is_temporary: bool,
     /// The UIDs of the PVCs that existed before the run.
-    before: BTreeSet<String>,
+    preexisting_pvc_uids: BTreeSet<String>,
 }
 
 impl RunNamespace {
@@ -48,10 +48,10 @@ impl RunNamespace {
         })?;
         let is_temporary = given.is_none();
         let mut namespace =
-            Self { kube: kube.clone(), name, is_temporary, before: BTreeSet::new() };
+            Self { kube: kube.clone(), name, is_temporary, preexisting_pvc_uids: BTreeSet::new() };
         let doing = format!("list the PVCs in namespace {}", namespace.name);
         let pvcs = namespace.list_pvcs().await.map_err(|error| kube_setup_error(&doing, &error))?;
-        namespace.before = pvcs.into_iter().map(|(uid, _)| uid).collect();
+        namespace.preexisting_pvc_uids = pvcs.into_iter().map(|(uid, _)| uid).collect();
         Ok(namespace)
     }
 
@@ -125,7 +125,7 @@ impl RunNamespace {
         for (uid, name) in self.list_pvcs().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
-            if !self.before.contains(&uid) && pvc_owners.iter().chain([&cluster]).any(is_named) {
+            if !self.preexisting_pvc_uids.contains(&uid) && pvc_owners.iter().chain([&cluster]).any(is_named) {
                 ignore_not_found(claims.delete(&name, &DeleteParams::default()).await)?;
             }
         }

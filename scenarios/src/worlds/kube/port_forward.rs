@@ -30,7 +30,7 @@ pub(super) struct PortForwarder {
     /// The Tokio runtime on which kubectl is started. A caller's own runtime is not used, as it may shut down first.
     runtime: Handle,
     /// The starting and running port forwards, by pod UID and port.
-    known: Mutex<BTreeMap<(String, u16), PendingForward>>,
+    forwards: Mutex<BTreeMap<(String, u16), PendingForward>>,
 }
 
 struct PortForward {
@@ -47,7 +47,7 @@ impl PortForward {
 impl PortForwarder {
     pub(super) fn new(mut kubectl_arguments: Vec<String>, namespace: &str) -> Self {
         kubectl_arguments.extend(["--namespace", namespace, "port-forward"].map(str::to_owned));
-        Self { arguments: kubectl_arguments, runtime: Handle::current(), known: Mutex::default() }
+        Self { arguments: kubectl_arguments, runtime: Handle::current(), forwards: Mutex::default() }
     }
 
     /// Returns a local address that is forwarded to `port` of the pod, starting kubectl if needed.
@@ -58,13 +58,13 @@ impl PortForwarder {
         port: u16,
     ) -> Result<SocketAddr, String> {
         let starting = {
-            let mut known = self.known.lock();
+            let mut forwards = self.forwards.lock();
             // Keep only the forwards that are starting or running.
-            known.retain(|_, it| {
+            forwards.retain(|_, it| {
                 it.peek().is_none_or(|it| it.as_ref().is_ok_and(|it| it.is_running()))
             });
             let start = || self.start_kubectl_forward(pod, port);
-            known.entry((uid.to_owned(), port)).or_insert_with(start).clone()
+            forwards.entry((uid.to_owned(), port)).or_insert_with(start).clone()
         };
         starting.await.map(|forwarding| forwarding.at)
     }

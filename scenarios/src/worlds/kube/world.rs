@@ -62,24 +62,24 @@ impl KubeWorld {
     /// Runs the shell command that starts a fault, and registers a second command to undo the fault when it ends.
     async fn run_fault_command_with_undo(
         &self,
-        it: &ActiveFault,
+        fault: &ActiveFault,
         (begin, end): (HostCommand, HostCommand),
         env: CommandEnv,
     ) -> WorldResult {
         self.commands.check_defined(begin)?;
-        self.register_undo_command(it, end, env.clone())?;
+        self.register_undo_command(fault, end, env.clone())?;
         self.commands.run(begin, &env).await
     }
 
     fn register_undo_command(
         &self,
-        it: &ActiveFault,
+        fault: &ActiveFault,
         end: HostCommand,
         env: CommandEnv,
     ) -> WorldResult {
         self.commands.check_defined(end)?;
         let commands = Arc::new(self.commands.clone());
-        it.add_async_undo(move || {
+        fault.add_async_undo(move || {
             let (commands, env) = (Arc::clone(&commands), env.clone());
             async move { commands.run(end, &env).await }
         });
@@ -87,11 +87,11 @@ impl KubeWorld {
     }
 
     /// Returns the environment variables for a fault's shell command, including `POD` and `NODE` of the target pod.
-    async fn fault_command_env(&self, it: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
+    async fn fault_command_env(&self, fault: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
-        let pod = pods.get(&it.victim.pod).await;
+        let pod = pods.get(&fault.victim.pod).await;
         let pod =
-            pod.map_err(|error| kubernetes_error(&format!("read pod {}", it.victim.pod), error))?;
+            pod.map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
         let mut env = self.cluster_wide_command_env();
         env.extend(pod_command_env(&pod));
         Ok(env)
@@ -187,58 +187,58 @@ impl World for KubeWorld {
         self.operator.kill_and_restart().await
     }
 
-    async fn stop_operator(&self, it: &ActiveFault) -> WorldResult {
+    async fn stop_operator(&self, fault: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
-        it.add_async_undo(move || {
+        fault.add_async_undo(move || {
             let operator = Arc::clone(&operator);
             async move { operator.start().await }
         });
         self.operator.stop().await
     }
 
-    async fn pause_operator(&self, it: &ActiveFault) -> WorldResult {
+    async fn pause_operator(&self, fault: &ActiveFault) -> WorldResult {
         let operator = Arc::clone(&self.operator);
-        it.add_async_undo(move || {
+        fault.add_async_undo(move || {
             let operator = Arc::clone(&operator);
             async move { operator.set_paused(false).await }
         });
         self.operator.set_paused(true).await
     }
 
-    async fn stop_api_server(&self, it: &ActiveFault) -> WorldResult {
+    async fn stop_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiKill, HostCommand::ApiStart);
-        self.run_fault_command_with_undo(it, commands, self.cluster_wide_command_env()).await
+        self.run_fault_command_with_undo(fault, commands, self.cluster_wide_command_env()).await
     }
 
-    async fn freeze_api_server(&self, it: &ActiveFault) -> WorldResult {
+    async fn freeze_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiFreeze, HostCommand::ApiThaw);
-        self.run_fault_command_with_undo(it, commands, self.cluster_wide_command_env()).await
+        self.run_fault_command_with_undo(fault, commands, self.cluster_wide_command_env()).await
     }
 
-    async fn kill(&self, it: &ActiveFault) -> WorldResult {
+    async fn kill(&self, fault: &ActiveFault) -> WorldResult {
         self.commands.check_defined(HostCommand::Kill)?;
-        self.commands.run(HostCommand::Kill, &self.fault_command_env(it).await?).await
+        self.commands.run(HostCommand::Kill, &self.fault_command_env(fault).await?).await
     }
 
-    async fn freeze(&self, it: &ActiveFault) -> WorldResult {
+    async fn freeze(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::Pause, HostCommand::Resume);
-        self.run_fault_command_with_undo(it, commands, self.fault_command_env(it).await?).await
+        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?).await
     }
 
     /// Isolates the member from everything but its own node, like a failed overlay network. Probes keep passing.
-    async fn disturb(&self, it: &ActiveFault, packets: NetworkFault) -> WorldResult {
+    async fn disturb(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
         self.commands.check_defined(HostCommand::Cut)?;
         let addresses = self.dialer.pod_uids_and_ips();
-        let own = addresses.iter().find(|(uid, _)| *uid == it.victim.uid);
+        let own = addresses.iter().find(|(uid, _)| *uid == fault.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
-            let pod = &it.victim.pod;
+            let pod = &fault.victim.pod;
             WorldOperationError::Etcd(format!("cannot partition pod {pod}: it has no IP address"))
         })?;
-        self.register_undo_command(it, HostCommand::Heal, self.cluster_wide_command_env())?;
+        self.register_undo_command(fault, HostCommand::Heal, self.cluster_wide_command_env())?;
         for other in self.ips_to_block_for_partition(own) {
             let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
-            if it.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
+            if fault.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
                 continue;
             }
             let directions = [(to, other, own), (from, own, other)].into_iter();
@@ -251,22 +251,22 @@ impl World for KubeWorld {
         Ok(())
     }
 
-    async fn power(&self, it: &ActiveFault, power: NodePowerState) -> WorldResult {
+    async fn power(&self, fault: &ActiveFault, power: NodePowerState) -> WorldResult {
         let commands = match power {
             NodePowerState::Off => (HostCommand::NodeOff, HostCommand::NodeOn),
             NodePowerState::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
             NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
-        self.run_fault_command_with_undo(it, commands, self.fault_command_env(it).await?).await
+        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?).await
     }
 
     /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its
     /// kubelet re-registers it.
-    async fn remove_node(&self, it: &ActiveFault) -> WorldResult {
-        self.power(it, NodePowerState::Off).await?;
+    async fn remove_node(&self, fault: &ActiveFault) -> WorldResult {
+        self.power(fault, NodePowerState::Off).await?;
         let nodes: Api<Node> = Api::all(self.kube.clone());
-        let deleted = nodes.delete(&it.victim.node, &DeleteParams::default()).await;
-        let doing = format!("delete node {}", it.victim.node);
+        let deleted = nodes.delete(&fault.victim.node, &DeleteParams::default()).await;
+        let doing = format!("delete node {}", fault.victim.node);
         deleted.map(drop).map_err(|error| kubernetes_error(&doing, error))
     }
 }

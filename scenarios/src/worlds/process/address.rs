@@ -9,7 +9,7 @@ use std::{
 };
 
 /// The default gateway of every pod. The rest of 10.244.255.0/24 is reserved for hosts inside this test process.
-pub(super) const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
+pub(super) const POD_GATEWAY_IP: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
 
 /// Returns the IPs for components inside the harness process: the API server, the operator and clients.
 pub fn harness_addresses() -> impl Iterator<Item = Ipv4Addr> {

@@ -53,10 +53,10 @@ impl EtcdBinary {
     /// If there is none, or if its `--version` output is not etcd's.
     pub fn find(option: Option<&Path>) -> Result<Self, FindEtcdError> {
         let (variable, search) = (env::var_os(ETCD_BIN_ENV), env::var_os("PATH"));
-        Self::find_in_given_sources(option, variable.as_deref(), search.as_deref())
+        Self::find_from_flag_or_env(option, variable.as_deref(), search.as_deref())
     }
 
-    fn find_in_given_sources(
+    fn find_from_flag_or_env(
         option: Option<&Path>,
         variable: Option<&OsStr>,
         search: Option<&OsStr>,
@@ -76,7 +76,7 @@ impl EtcdBinary {
         let not_etcd =
             |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by, reason };
         let found = fs::canonicalize(path).map_err(|error| not_etcd(error.to_string()))?;
-        let text = version_output(&found).map_err(|error| not_etcd(error.to_string()))?;
+        let text = run_version_command(&found).map_err(|error| not_etcd(error.to_string()))?;
         let version = parse_version_output(&text)
             .ok_or_else(|| not_etcd("its --version output contains no etcd version".to_owned()))?;
         Ok(Self { path: found, version: version.to_owned() })
@@ -87,7 +87,7 @@ fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
 }
 
-fn version_output(path: &Path) -> io::Result<String> {
+fn run_version_command(path: &Path) -> io::Result<String> {
     let output = Command::new(path).arg("--version").output()?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
@@ -115,17 +115,17 @@ mod tests {
         let variable = write_fake_etcd(&dir, "two", "3.6.16");
         write_fake_etcd(&dir, "etcd", "3.4.0");
         let (variable, search) = (Some(variable.as_os_str()), Some(dir.as_os_str()));
-        let found = EtcdBinary::find_in_given_sources(Some(&option), variable, search).unwrap();
+        let found = EtcdBinary::find_from_flag_or_env(Some(&option), variable, search).unwrap();
         assert_eq!(found, EtcdBinary { path: option, version: "3.5.21".into() });
-        let found = EtcdBinary::find_in_given_sources(None, variable, search).unwrap();
+        let found = EtcdBinary::find_from_flag_or_env(None, variable, search).unwrap();
         assert_eq!(found.version, "3.6.16");
-        let found = EtcdBinary::find_in_given_sources(None, Some(OsStr::new("")), search).unwrap();
+        let found = EtcdBinary::find_from_flag_or_env(None, Some(OsStr::new("")), search).unwrap();
         assert_eq!(found.version, "3.4.0", "an empty ETCD_BIN is ignored");
     }
 
     #[test]
     fn not_found_error_explains_how_to_get_etcd() {
-        let text = EtcdBinary::find_in_given_sources(None, None, None).unwrap_err().to_string();
+        let text = EtcdBinary::find_from_flag_or_env(None, None, None).unwrap_err().to_string();
         for part in ["--etcd", "ETCD_BIN", "PATH", "etcd-io/etcd/releases", "etcd-server"] {
             assert!(text.contains(part), "{part} is missing in: {text}");
         }
@@ -136,10 +136,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         write_fake_etcd(dir.path(), "etcd", "3.6.16");
         let search = Some(dir.path().as_os_str());
-        let text = EtcdBinary::find_in_given_sources(Some(Path::new("/bin/true")), None, search)
+        let text = EtcdBinary::find_from_flag_or_env(Some(Path::new("/bin/true")), None, search)
             .unwrap_err();
         assert!(text.to_string().contains("--version"), "{text}");
-        let text = EtcdBinary::find_in_given_sources(None, Some(OsStr::new("/no/such")), search)
+        let text = EtcdBinary::find_from_flag_or_env(None, Some(OsStr::new("/no/such")), search)
             .unwrap_err();
         assert!(text.to_string().contains("ETCD_BIN"), "{text}");
     }

@@ -99,8 +99,8 @@ impl ProcessFaultInjector {
     ///
     /// # Errors
     /// When there is no such pod or the netlink request fails.
-    pub fn set_link_up(&self, namespace: &str, name: &str, plugged: bool) -> io::Result<()> {
-        self.with_pod(namespace, name, |pod| pod.network.set_link_up(plugged))?
+    pub fn set_link_up(&self, namespace: &str, name: &str, is_up: bool) -> io::Result<()> {
+        self.with_pod(namespace, name, |pod| pod.network.set_link_up(is_up))?
     }
 
     fn signal_pod(&self, namespace: &str, name: &str, signal: Signal) -> Result<(), NoSuchPod> {

@@ -18,7 +18,7 @@ use rtnetlink::{
     packet_route::{route::RouteScope, rule::RuleAction},
 };
 
-use super::address::{CLUSTER_DNS_IP, GATEWAY};
+use super::address::{CLUSTER_DNS_IP, POD_GATEWAY_IP};
 
 const LOOPBACK_INDEX: u32 = 1;
 
@@ -50,10 +50,10 @@ impl PodNetwork {
     }
 
     /// Brings the pod's link up or down. While it is down, packets are dropped as if the node had failed.
-    pub(super) fn set_link_up(&self, plugged: bool) -> io::Result<()> {
+    pub(super) fn set_link_up(&self, is_up: bool) -> io::Result<()> {
         let link = LinkUnspec::new_with_name(&self.link);
         with_netlink(None, async |netlink| {
-            if !plugged {
+            if !is_up {
                 return netlink.link().set(link.down().build()).execute().await;
             }
             let index = link_index(&netlink, &self.link).await?;
@@ -69,7 +69,7 @@ pub(super) fn init_sandbox_network() -> io::Result<()> {
     with_netlink(None, async |netlink| {
         bring_link_up(&netlink, LOOPBACK_INDEX).await?;
         // On loopback, every address in the prefix becomes local.
-        for (address, prefix) in [(GATEWAY, 24), (CLUSTER_DNS_IP, 32)] {
+        for (address, prefix) in [(POD_GATEWAY_IP, 24), (CLUSTER_DNS_IP, 32)] {
             netlink.address().add(LOOPBACK_INDEX, address.into(), prefix).execute().await?;
         }
         Ok(())
@@ -95,10 +95,10 @@ pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNet
         let eth0 = LinkUnspec::new_with_index(index).name("eth0").up();
         netlink.link().set(eth0.build()).execute().await?;
         netlink.address().add(index, ip.into(), 32).execute().await?;
-        let gateway = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(GATEWAY, 32);
+        let gateway = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(POD_GATEWAY_IP, 32);
         let gateway = gateway.output_interface(index).scope(RouteScope::Link);
         netlink.route().add(gateway.build()).execute().await?;
-        let out = RouteMessageBuilder::<Ipv4Addr>::new().gateway(GATEWAY);
+        let out = RouteMessageBuilder::<Ipv4Addr>::new().gateway(POD_GATEWAY_IP);
         netlink.route().add(out.build()).execute().await
     })?;
     Ok(PodNetwork { namespace, link, ip })
@@ -139,7 +139,7 @@ async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Er
 
 async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(ip, 32);
-    let route = route.output_interface(index).scope(RouteScope::Link).pref_source(GATEWAY);
+    let route = route.output_interface(index).scope(RouteScope::Link).pref_source(POD_GATEWAY_IP);
     netlink.route().add(route.build()).execute().await
 }
 

@@ -67,7 +67,7 @@ pub(super) struct Config {
     pub(super) quota: i64,
     pub(super) compaction: Option<AutoCompaction>,
     /// Whether members compare hashes after each compaction (`CompactHashCheck`).
-    pub(super) compares_hashes: bool,
+    pub(super) is_compact_hash_check_on: bool,
     /// `--compact-hash-check-time`: how often the leader checks for a new compaction and compares the members' hashes.
     pub(super) compact_hash_check_interval: Duration,
     /// `--corrupt-check-time`: how often the leader compares its current hash with its peers.
@@ -76,7 +76,7 @@ pub(super) struct Config {
     /// Whether an auto-compaction mode is set, explicitly or by default.
     has_compaction_mode: bool,
     /// `--max-request-bytes`: the maximum size of a request.
-    pub(super) max_request: usize,
+    pub(super) max_request_bytes: usize,
     /// `--max-txn-ops`: the maximum number of operations in a transaction.
     pub(super) max_txn_ops: usize,
     pub(super) snapshot_count: u64,
@@ -242,13 +242,13 @@ impl FlagValues {
             force_new_cluster: self.get_bool("force-new-cluster", false),
             quota: self.quota_bytes(),
             compaction: self.auto_compaction(has_compaction_mode),
-            compares_hashes: self.is_compact_hash_check_enabled(),
+            is_compact_hash_check_on: self.is_compact_hash_check_enabled(),
             compact_hash_check_interval: (self.get_duration("compact-hash-check-time"))
                 .unwrap_or(DEFAULT_COMPACT_HASH_CHECK_INTERVAL),
             corrupt_check_interval: self.get_duration("corrupt-check-time"),
             retention: self.get_string("auto-compaction-retention", "0"),
             has_compaction_mode,
-            max_request: self.get_usize("max-request-bytes", DEFAULT_MAX_REQUEST_BYTES),
+            max_request_bytes: self.get_usize("max-request-bytes", DEFAULT_MAX_REQUEST_BYTES),
             max_txn_ops: self.get_usize("max-txn-ops", DEFAULT_MAX_TXN_OPS),
             snapshot_count: self.get_number("snapshot-count", quirks.snapshot_count).max(1),
             first_compaction: quirks.first_compaction,

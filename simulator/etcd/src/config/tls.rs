@@ -20,7 +20,7 @@ pub(crate) struct ServerTls {
     pub(crate) certificate: String,
     pub(crate) key: String,
     /// Path of the CA file that verifies client certificates. `None` if the port does not require client certificates.
-    pub(crate) authorities: Option<String>,
+    pub(crate) trusted_ca_file: Option<String>,
 }
 
 impl FlagValues {
@@ -35,7 +35,7 @@ impl FlagValues {
         Some(ServerTls {
             certificate: file("cert-file")?,
             key: file("key-file")?,
-            authorities: file("trusted-ca-file").filter(|_| verifies_clients),
+            trusted_ca_file: file("trusted-ca-file").filter(|_| verifies_clients),
         })
     }
 

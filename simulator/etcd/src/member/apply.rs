@@ -43,13 +43,13 @@ impl Member {
         let revision = self.state.store.revision();
         let result = self.state.apply(&command, self.quirks());
         if let Some(op) = &command.op {
-            self.has_grown |= matches!(op, Op::Grow(_));
+            self.has_new_padding |= matches!(op, Op::Grow(_));
             self.leases.on_op_applied(op, result.is_ok(), now);
             if matches!(op, Op::UpdateMember(_) | Op::Publish(_)) {
                 self.effects.members_changed = true;
             }
         }
-        self.effects.revised |= self.state.store.revision() != revision;
+        self.effects.has_new_revision |= self.state.store.revision() != revision;
         self.allocated = self.allocated.max(self.state.store.bytes());
         // Each member checks its own quota on writes (etcd's `quotaApplierV3`).
         let writes = matches!(command.op, Some(Op::Put(_) | Op::Txn(_) | Op::LeaseGrant(_)));

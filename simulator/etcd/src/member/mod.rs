@@ -52,7 +52,7 @@ pub(super) struct Member {
     snapshot_at: u64,
     /// Whether [`Op::Grow`] has padded the database with synthetic data since the last snapshot. If so, the member must
     /// take a new snapshot, because the Raft log does not contain the padding.
-    has_grown: bool,
+    has_new_padding: bool,
     allocated: i64,
     format: Option<Version>,
     links: BTreeMap<u64, PeerLink>,
@@ -92,7 +92,7 @@ pub(super) struct PendingSideEffects {
     pub(super) members_changed: bool,
     pub(super) leader_changed: bool,
     /// Whether the store has a new revision.
-    pub(super) revised: bool,
+    pub(super) has_new_revision: bool,
     /// Set when an fsync starts: how long it takes. After that time, the `Server` must notify the member.
     pub(super) sync: Option<Duration>,
     /// Whether the server must raise a NOSPACE alarm: a write has reached this member's quota, and no alarm is active.
@@ -166,7 +166,7 @@ impl Member {
             applied,
             replayed: Some(data.synced_commit),
             snapshot_at,
-            has_grown: false,
+            has_new_padding: false,
             allocated: data.allocated.max(state.store.bytes()),
             format: data.format,
             state,
@@ -288,7 +288,7 @@ impl Member {
         op: Op,
         caller: Option<AuthInfo>,
     ) -> Option<ResponseReceiver<Applied>> {
-        let request = self.take_request_id();
+        let request = self.allocate_request_id();
         let command = Command { request, op: Some(op), caller };
         if self.stopped || !self.raft.propose(command.encode_to_vec()) {
             return None;
@@ -471,7 +471,7 @@ impl Member {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }
 
-    fn take_request_id(&mut self) -> u64 {
+    fn allocate_request_id(&mut self) -> u64 {
         let request = self.next_request;
         self.next_request = self.next_request.wrapping_add(1);
         request

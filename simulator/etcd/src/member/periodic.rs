@@ -59,7 +59,7 @@ impl Member {
 
     /// Generates a lease ID, for grant requests that do not specify one.
     pub(crate) fn generate_lease_id(&mut self) -> i64 {
-        (self.take_request_id() >> 1).cast_signed()
+        (self.allocate_request_id() >> 1).cast_signed()
     }
 
     /// Returns the minimum lease TTL in seconds.

@@ -69,7 +69,7 @@ impl Member {
             // The receiver sees a closed channel, which means the same as a stopped server.
             return receiver;
         }
-        let id = self.take_request_id();
+        let id = self.allocate_request_id();
         let retry_at = now + READ_INDEX_RETRY_DELAY;
         self.reads.waiting.insert(id, PendingRead { sender, retry_at, index: None });
         self.raft.request_read_index(encode_read_context(self.id, id));

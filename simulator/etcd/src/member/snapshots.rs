@@ -16,7 +16,7 @@ impl Member {
     pub(super) fn snapshot_if_due(&mut self) {
         let since = self.applied.saturating_sub(self.snapshot_at);
         let first = self.snapshot_at == 0 && since > self.config.first_compaction;
-        if std::mem::take(&mut self.has_grown) {
+        if std::mem::take(&mut self.has_new_padding) {
             self.compact_log(0);
         } else if self.state.was_downgraded || first || since > self.config.snapshot_count {
             self.compact_log(self.config.catch_up);
@@ -55,7 +55,7 @@ impl Member {
         self.dir.update(|dir| dir.damaged = damaged);
         self.leases.on_role_change(false, &self.state.leases, now);
         self.effects.members_changed = true;
-        self.effects.revised = true;
+        self.effects.has_new_revision = true;
         self.effects.lines.push(format!("installed a snapshot at index {index}"));
         if self.state.members.is_removed(self.id) {
             self.stop(super::MemberExitReason::Removed);

@@ -31,7 +31,7 @@ pub(super) struct TickSchedule {
     planned: u64,
     count: u64,
     /// When the cluster was last unsettled: a peer connected or disconnected, or a non-routine Raft message was seen.
-    busy_at: Duration,
+    last_unsettled_at: Duration,
     leader_seen_at: Duration,
     /// Until this time, a follower's election timer is paused, to make up for heartbeats that the leader skips.
     grace_until: Duration,
@@ -46,7 +46,7 @@ impl TickSchedule {
             last: now,
             planned: 1,
             count: 0,
-            busy_at: now,
+            last_unsettled_at: now,
             leader_seen_at: now,
             grace_until: now,
             is_idle: false,
@@ -59,7 +59,7 @@ impl TickSchedule {
     }
 
     pub(super) fn restart_quiet_period(&mut self, now: Duration) {
-        self.busy_at = now;
+        self.last_unsettled_at = now;
     }
 
     /// Whether a periodic task with interval `every` is due at this tick.
@@ -193,7 +193,7 @@ impl Member {
     fn is_cluster_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
-        all_linked && now.saturating_sub(self.ticks.busy_at) >= HEARTBEAT_SKIPPING_DELAY
+        all_linked && now.saturating_sub(self.ticks.last_unsettled_at) >= HEARTBEAT_SKIPPING_DELAY
     }
 
     /// Saves simulation work: in a stable cluster, keeps only one leader heartbeat per `QUIET_HEARTBEAT_INTERVAL`.

@@ -41,7 +41,7 @@ const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Keeps a connection open on which this member receives Raft messages from `peer`. Redials whenever the connection
 /// ends, using the latest URLs from the `urls` channel. Returns when that channel closes.
-pub(super) async fn maintain_stream(
+pub(super) async fn keep_peer_stream_open(
     server: Arc<Server>,
     peer: u64,
     mut urls: watch::Receiver<Vec<Url>>,
@@ -58,12 +58,12 @@ pub(super) async fn maintain_stream(
             };
             let ended = match &url {
                 Some(url) => run_stream_once(&server, peer, url, &dial_in).await,
-                None => StreamEnd::Rejected,
+                None => StreamEndReason::Rejected,
             };
             server.with_member_mut(|member, now| member.on_peer_disconnected(peer, now));
             server.peers().set_connected(peer, false);
             log_stream_end(server.process(), peer, &ended, &mut last_logged);
-            if ended == StreamEnd::Removed {
+            if ended == StreamEndReason::Removed {
                 server.with_member_mut(|member, _| member.stop_as_removed());
                 return;
             }
@@ -78,7 +78,7 @@ pub(super) async fn maintain_stream(
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum StreamEnd {
+enum StreamEndReason {
     Lost(io::ErrorKind),
     OtherCluster,
     Removed,
@@ -90,7 +90,7 @@ async fn run_stream_once(
     peer: u64,
     url: &Url,
     dial_in: &Notify,
-) -> StreamEnd {
+) -> StreamEndReason {
     let mut request = server.peers().build_request(PeerOperation::Stream, peer);
     let limit = server.with_member(|member| {
         request.urls = member.config().advertise_peer.iter().map(ToString::to_string).collect();
@@ -106,13 +106,13 @@ async fn run_stream_once(
                 };
                 let process = server.process();
                 process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
-                StreamEnd::Lost(kind)
+                StreamEndReason::Lost(kind)
             }
-            Some(PeerResponse::OtherCluster) => StreamEnd::OtherCluster,
-            Some(PeerResponse::Removed) => StreamEnd::Removed,
-            _ => StreamEnd::Rejected,
+            Some(PeerResponse::OtherCluster) => StreamEndReason::OtherCluster,
+            Some(PeerResponse::Removed) => StreamEndReason::Removed,
+            _ => StreamEndReason::Rejected,
         },
-        Err(error) => StreamEnd::Lost(error.kind()),
+        Err(error) => StreamEndReason::Lost(error.kind()),
     }
 }
 
@@ -181,24 +181,24 @@ async fn wait_until_stream_stale(dial_in: &Notify) {
 }
 
 /// Logs why a stream ended, unless the reason is the same as last time.
-fn log_stream_end(process: &Process, peer: u64, ended: &StreamEnd, last: &mut Option<StreamEnd>) {
+fn log_stream_end(process: &Process, peer: u64, ended: &StreamEndReason, last: &mut Option<StreamEndReason>) {
     if last.as_ref() == Some(ended) {
         return;
     }
     *last = Some(ended.clone());
     let peer = format!("{peer:x}");
     match ended {
-        StreamEnd::OtherCluster => {
+        StreamEndReason::OtherCluster => {
             let message = "request sent was ignored by remote peer due to cluster ID mismatch";
             process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer)]);
             process.trace(format_args!("{message} ({peer})"));
         }
-        StreamEnd::Lost(kind) => {
+        StreamEndReason::Lost(kind) => {
             let message = "lost TCP streaming connection with remote peer";
             let error = kind.to_string();
             process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer), ("error", &error)]);
         }
-        StreamEnd::Removed | StreamEnd::Rejected => {}
+        StreamEndReason::Removed | StreamEndReason::Rejected => {}
     }
 }
 

@@ -46,7 +46,7 @@ struct Peer {
     urls: Vec<String>,
     outbox: Option<mpsc::Sender<OutgoingMessage>>,
     /// Proposals for this peer, held until it connects. Real etcd would send them on its "pipeline" connection.
-    early: Vec<OutgoingMessage>,
+    held_proposals: Vec<OutgoingMessage>,
     /// Tells the task that dials this peer which URLs to use. Dropping this channel sender stops that task.
     dial_urls: watch::Sender<Vec<Url>>,
     /// Notified when the peer opens its stream to this member.
@@ -103,10 +103,10 @@ impl Peers {
             let (dial_urls, urls_to_dial) = watch::channel(targets);
             let dial_in = Arc::new(Notify::new());
             let dialling =
-                dial::maintain_stream(Arc::clone(server), id, urls_to_dial, Arc::clone(&dial_in));
+                dial::keep_peer_stream_open(Arc::clone(server), id, urls_to_dial, Arc::clone(&dial_in));
             server.process().spawn(dialling);
             let peer =
-                Peer { urls, outbox: None, early: Vec::new(), dial_urls, dial_in, connected: None };
+                Peer { urls, outbox: None, held_proposals: Vec::new(), dial_urls, dial_in, connected: None };
             table.insert(id, peer);
         }
     }
@@ -123,8 +123,8 @@ impl Peers {
         let encoded = OutgoingMessage { body, is_snapshot };
         match &peer.outbox {
             Some(outbox) => outbox.try_send(encoded).is_ok(),
-            None if kind == MessageType::MsgPropose && peer.early.len() < OUTBOX_CAPACITY => {
-                peer.early.push(encoded);
+            None if kind == MessageType::MsgPropose && peer.held_proposals.len() < OUTBOX_CAPACITY => {
+                peer.held_proposals.push(encoded);
                 true
             }
             None => false,
@@ -163,8 +163,8 @@ impl Peers {
         let mut table = self.table.lock();
         let (outbox, receiver) = mpsc::channel(OUTBOX_CAPACITY);
         let peer = table.get_mut(&peer)?;
-        for encoded in peer.early.drain(..) {
-            // Cannot overflow: `early` has the same limit as the outbox.
+        for encoded in peer.held_proposals.drain(..) {
+            // Cannot overflow: `held_proposals` has the same limit as the outbox.
             let _ = outbox.try_send(encoded);
         }
         peer.outbox = Some(outbox);

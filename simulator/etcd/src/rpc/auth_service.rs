@@ -44,7 +44,7 @@ impl GrpcApi {
                 return Ok(auth.authenticate_token(token)?);
             }
             let tls = member.config().tls.as_ref();
-            let is_verified = tls.is_some_and(|tls| tls.authorities.is_some());
+            let is_verified = tls.is_some_and(|tls| tls.trusted_ca_file.is_some());
             let name = self.client.as_ref().filter(|_| is_verified);
             Ok(name.map_or_else(AuthInfo::default, |name| auth.authenticate_certificate(name)))
         })
@@ -76,7 +76,7 @@ impl GrpcApi {
     }
 
     /// Converts a Maintenance call's failed auth check to a gRPC status. Some etcd releases use the code `Unknown`.
-    pub(super) fn to_maintenance_status(&self, checked: Result<(), Failure>) -> Result<(), Status> {
+    pub(super) fn map_maintenance_auth_error(&self, checked: Result<(), Failure>) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
         match checked {

@@ -10,7 +10,7 @@ use etcd_client::proto::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{GrpcApi, RpcResult, result_mismatch_error};
+use super::{GrpcApi, RpcResult, wrong_response_type_error};
 use crate::{
     command::Op,
     failure::Failure,
@@ -37,7 +37,7 @@ impl PbClusterService for GrpcApi {
             self.server.with_member_mut(|server, now| server.check_can_add(is_learner, now));
         self.trace_rejected_member_change("add", checked)?;
         let members =
-            members_from_result(self.server.change_membership(Change::Add(member.clone())).await?)?;
+            extract_member_list(self.server.change_membership(Change::Add(member.clone())).await?)?;
         let header = self.header_without_revision();
         Ok(Response::new(PbMemberAddResponse { header, member: Some(member), members }))
     }
@@ -51,7 +51,7 @@ impl PbClusterService for GrpcApi {
         let checked = self.server.with_member_mut(|member, now| member.check_can_remove(id, now));
         self.trace_rejected_member_change("remove", checked)?;
         let members =
-            members_from_result(self.server.change_membership(Change::Remove(id)).await?)?;
+            extract_member_list(self.server.change_membership(Change::Remove(id)).await?)?;
         let header = self.header_without_revision();
         Ok(Response::new(PbMemberRemoveResponse { header, members }))
     }
@@ -65,7 +65,7 @@ impl PbClusterService for GrpcApi {
         let urls = Url::parse_all(&request.peer_ur_ls).map_err(|_| Failure::BadPeerUrls)?;
         let member =
             PbMember { id: request.id, peer_ur_ls: urls_to_strings(&urls), ..PbMember::default() };
-        let members = members_from_result(self.server.replicate(Op::UpdateMember(member)).await?)?;
+        let members = extract_member_list(self.server.replicate(Op::UpdateMember(member)).await?)?;
         let header = self.header_without_revision();
         Ok(Response::new(PbMemberUpdateResponse { header, members }))
     }
@@ -89,7 +89,7 @@ impl PbClusterService for GrpcApi {
     ) -> RpcResult<PbMemberPromoteResponse> {
         self.require_root(&self.begin_call("MemberPromote", &request)?)?;
         let promoted = self.server.promote_learner(request.into_inner().id).await;
-        let members = members_from_result(self.trace_rejected_member_change("promote", promoted)?)?;
+        let members = extract_member_list(self.trace_rejected_member_change("promote", promoted)?)?;
         let header = self.header_without_revision();
         Ok(Response::new(PbMemberPromoteResponse { header, members }))
     }
@@ -109,9 +109,9 @@ impl GrpcApi {
     }
 }
 
-fn members_from_result(applied: Applied) -> Result<Vec<PbMember>, Status> {
+fn extract_member_list(applied: Applied) -> Result<Vec<PbMember>, Status> {
     match applied {
         Applied::Members(members) => Ok(members),
-        _ => Err(result_mismatch_error()),
+        _ => Err(wrong_response_type_error()),
     }
 }

@@ -8,7 +8,7 @@ use etcd_client::proto::{
 use prost::Message as _;
 use tonic::{Request, Response};
 
-use super::{AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, result_mismatch_error};
+use super::{AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, wrong_response_type_error};
 use crate::{
     command::Op,
     failure::Failure,
@@ -59,7 +59,7 @@ impl PbKvService for GrpcApi {
         self.server.check_request_size(&request)?;
         self.enforce_quota(request.key.len() + request.value.len() + PUT_OVERHEAD_BYTES).await?;
         let applied = self.replicate_as_caller(&credentials, Op::Put(request)).await?;
-        let Applied::Put(mut response) = applied else { return Err(result_mismatch_error()) };
+        let Applied::Put(mut response) = applied else { return Err(wrong_response_type_error()) };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
@@ -71,7 +71,7 @@ impl PbKvService for GrpcApi {
             return Err(Failure::EmptyKey.into());
         }
         let applied = self.replicate_as_caller(&credentials, Op::Delete(request)).await?;
-        let Applied::Delete(mut response) = applied else { return Err(result_mismatch_error()) };
+        let Applied::Delete(mut response) = applied else { return Err(wrong_response_type_error()) };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }
@@ -88,7 +88,7 @@ impl PbKvService for GrpcApi {
             }
             match self.replicate_as_caller(&credentials, Op::Txn(request)).await? {
                 Applied::Txn(response) => response,
-                _ => return Err(result_mismatch_error()),
+                _ => return Err(wrong_response_type_error()),
             }
         } else {
             self.server.wait_for_read_index().await?;
@@ -112,7 +112,7 @@ impl PbKvService for GrpcApi {
         }
         let op = Op::Compact(request.into_inner());
         let Applied::Compact(mut response) = self.server.replicate(op).await? else {
-            return Err(result_mismatch_error());
+            return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))

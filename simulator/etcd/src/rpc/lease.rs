@@ -8,7 +8,7 @@ use etcd_client::proto::{
 use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, result_mismatch_error};
+use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, wrong_response_type_error};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
@@ -32,7 +32,7 @@ impl PbLeaseService for GrpcApi {
         self.enforce_quota(0).await?;
         let op = Op::LeaseGrant(request);
         let Applied::LeaseGrant(mut response) = self.server.replicate(op).await? else {
-            return Err(result_mismatch_error());
+            return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
@@ -46,7 +46,7 @@ impl PbLeaseService for GrpcApi {
         let op = Op::LeaseRevoke(request.into_inner());
         let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&credentials, op).await?
         else {
-            return Err(result_mismatch_error());
+            return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))

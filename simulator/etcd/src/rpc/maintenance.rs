@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use tonic::{Request, Response, Status};
 
 use super::{
-    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header, result_mismatch_error,
+    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header, wrong_response_type_error,
 };
 use crate::{
     command::Op,
@@ -35,20 +35,20 @@ impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
         let credentials =
             self.begin_call_with_role_check("Status", AllowedMemberRoles::All, &request)?;
-        self.to_maintenance_status(self.require_authenticated(&credentials))?;
+        self.map_maintenance_auth_error(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
 
     async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
         let credentials = self.begin_call("Alarm", &request)?;
         if request.get_ref().action == 0 {
-            self.to_maintenance_status(self.require_authenticated(&credentials))?;
+            self.map_maintenance_auth_error(self.require_authenticated(&credentials))?;
         } else if self.server.with_member(|member| member.quirks().asks_who_looks) {
-            self.to_maintenance_status(self.require_root(&credentials))?;
+            self.map_maintenance_auth_error(self.require_root(&credentials))?;
         }
         let op = Op::Alarm(request.into_inner());
         let Applied::Alarm(mut response) = self.server.replicate(op).await? else {
-            return Err(result_mismatch_error());
+            return Err(wrong_response_type_error());
         };
         response.header = self.header_with_revision();
         Ok(Response::new(response))
@@ -105,7 +105,7 @@ impl PbMaintenanceService for GrpcApi {
     ) -> RpcResult<Self::SnapshotStream> {
         let credentials =
             self.begin_call_with_role_check("Snapshot", AllowedMemberRoles::All, &request)?;
-        self.to_maintenance_status(self.require_root(&credentials))?;
+        self.map_maintenance_auth_error(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
@@ -155,7 +155,7 @@ impl PbMaintenanceService for GrpcApi {
         if !is_supported {
             return Err(Failure::NotModelled("the Downgrade RPC before etcd 3.6").into());
         }
-        let current: Version = cluster.parse().map_err(|_| result_mismatch_error())?;
+        let current: Version = cluster.parse().map_err(|_| wrong_response_type_error())?;
         let op = if request.action == DOWNGRADE_CANCEL {
             (enabled.then(String::new)).ok_or(Failure::NoDowngrade)?
         } else {
@@ -185,7 +185,7 @@ impl GrpcApi {
         request: &Request<T>,
     ) -> Result<(), Status> {
         let credentials = self.begin_call(method, request)?;
-        self.to_maintenance_status(self.require_root(&credentials))
+        self.map_maintenance_auth_error(self.require_root(&credentials))
     }
 }
 

@@ -57,7 +57,7 @@ impl GrpcApi {
         let this = self.clone();
         match service {
             _ if service == PbKvServer::<Self>::NAME => {
-                let limit = self.server.with_member(|member| member.config().max_request)
+                let limit = self.server.with_member(|member| member.config().max_request_bytes)
                     + GRPC_OVERHEAD_BYTES;
                 let service = PbKvServer::new(this).max_decoding_message_size(limit);
                 translate_message_size_error(call_service(service, request).await)
@@ -171,7 +171,7 @@ where
 }
 
 /// Returns the error for a simulator bug: applying a request produced the response of a different request type.
-fn result_mismatch_error() -> Status {
+fn wrong_response_type_error() -> Status {
     Status::internal(
         "simulator bug: the result of an applied command does not match the request type",
     )

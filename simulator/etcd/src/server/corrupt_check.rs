@@ -19,7 +19,7 @@ use crate::{
 
 impl Server {
     /// Runs the periodic corruption check every `interval` while this member is the leader.
-    pub(super) async fn check_for_corruption(self: Arc<Self>, interval: Duration) {
+    pub(super) async fn run_periodic_corruption_check(self: Arc<Self>, interval: Duration) {
         loop {
             sleep(interval).await;
             if !self.with_member(Member::is_leader) {

@@ -35,7 +35,7 @@ impl Server {
     pub(super) fn spawn_maintenance_tasks(self: &Arc<Self>) {
         let (compaction, compares) = self.with_member(|member| {
             let config = member.config();
-            (config.compaction, config.compares_hashes)
+            (config.compaction, config.is_compact_hash_check_on)
         });
         match compaction {
             Some(AutoCompaction::Periodic(period)) => {
@@ -51,7 +51,7 @@ impl Server {
             self.process.spawn(Arc::clone(self).run_compact_hash_check());
         }
         if let Some(interval) = self.with_member(|member| member.config().corrupt_check_interval) {
-            self.process.spawn(Arc::clone(self).check_for_corruption(interval));
+            self.process.spawn(Arc::clone(self).run_periodic_corruption_check(interval));
         }
     }
 
@@ -133,7 +133,7 @@ impl Server {
         }
         if by_hash.len() > 1 {
             let attribution = self.with_member(|member| member.quirks().names_the_corrupt);
-            for member_id in members_to_alarm_as_corrupt(attribution, own, by_hash, size) {
+            for member_id in choose_members_for_corrupt_alarm(attribution, own, by_hash, size) {
                 let alarm = PbAlarmRequest { action: 1, member_id, alarm: ALARM_CORRUPT };
                 // If this fails, the next comparison raises the alarm.
                 let _ = self.replicate(Op::Alarm(alarm)).await;
@@ -169,7 +169,7 @@ impl Server {
 }
 
 /// Chooses which members get a CORRUPT alarm when their hashes differ. ID 0 means that the culprit is unknown.
-fn members_to_alarm_as_corrupt(
+fn choose_members_for_corrupt_alarm(
     attribution: CorruptionAttribution,
     leader: u64,
     by_hash: BTreeMap<u32, Vec<u64>>,

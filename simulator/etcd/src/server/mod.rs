@@ -162,7 +162,7 @@ impl Server {
         if effects.leader_changed {
             self.leader.send_replace(self.with_member(Member::leader));
         }
-        if effects.revised {
+        if effects.has_new_revision {
             self.revision.send_replace(self.with_member(|member| member.state().store.revision()));
         }
         if effects.full {

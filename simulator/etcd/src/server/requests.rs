@@ -26,7 +26,7 @@ const REPLICATION_OVERHEAD_BYTES: usize = 17;
 impl Server {
     /// Checks that a request, including its replication overhead, fits within `--max-request-bytes`.
     pub(crate) fn check_request_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
-        let limit = self.with_member(|member| member.config().max_request);
+        let limit = self.with_member(|member| member.config().max_request_bytes);
         let fits = request.encoded_len() + REPLICATION_OVERHEAD_BYTES <= limit;
         if fits { Ok(()) } else { Err(Failure::RequestTooLarge) }
     }

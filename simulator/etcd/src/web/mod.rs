@@ -92,7 +92,7 @@ pub(super) async fn serve_peer_http(
     server: &Arc<Server>,
     stream: Stream,
 ) -> io::Result<Option<Stream>> {
-    let (head, stream) = sniff::peek_head(stream).await?;
+    let (head, stream) = sniff::peek_first_bytes(stream).await?;
     if head != *b"GET" {
         return Ok(Some(stream));
     }

@@ -92,7 +92,7 @@ enum HealthCheckReadMode {
 }
 
 impl HealthCheckReadMode {
-    async fn confirm_read(self, server: &Arc<Server>) -> Result<(), Failure> {
+    async fn run_read_unless_skipped(self, server: &Arc<Server>) -> Result<(), Failure> {
         match self {
             Self::ReadIndex => server.wait_for_read_index().await,
             Self::Skipped => Ok(()),
@@ -152,7 +152,7 @@ async fn unhealthy_reason(
     if server.with_member(Member::leader) == 0 {
         return Some("RAFT NO LEADER".to_owned());
     }
-    let failed = read.confirm_read(server).await.err();
+    let failed = read.run_read_unless_skipped(server).await.err();
     failed.map(|failure| format!("RANGE ERROR:{failure}"))
 }
 
@@ -168,7 +168,7 @@ async fn handle_readyz(
     let mut checks =
         vec![("data_corruption", check_no_corrupt_alarm(server)), ("serializable_read", Ok(()))];
     if !query.has_param_with_value("exclude", "linearizable_read") {
-        let read = read.confirm_read(server).await.map_err(|failure| failure.to_string());
+        let read = read.run_read_unless_skipped(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", read));
     }
     if server.with_member(|member| member.quirks().learners_are_unready) {

@@ -23,14 +23,14 @@ pub(super) enum Protocol {
 }
 
 /// Returns the first bytes of `stream`, and a stream that still yields them.
-pub(super) async fn peek_head(mut stream: Stream) -> io::Result<([u8; 3], Stream)> {
+pub(super) async fn peek_first_bytes(mut stream: Stream) -> io::Result<([u8; 3], Stream)> {
     let mut head = [0; HTTP2_PREFACE.len()];
     stream.read_exact(&mut head).await?;
     Ok((head, Stream::new(PeekedStream { head: head.to_vec(), stream })))
 }
 
 pub(super) async fn detect_protocol(stream: Stream) -> io::Result<(Protocol, Stream)> {
-    let (head, stream) = peek_head(stream).await?;
+    let (head, stream) = peek_first_bytes(stream).await?;
     let protocol = match head {
         HTTP2_PREFACE => Protocol::Grpc,
         [TLS_HANDSHAKE_BYTE, ..] => Protocol::Tls,

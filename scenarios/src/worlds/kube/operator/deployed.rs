@@ -31,7 +31,7 @@ pub(crate) struct DeployedOperator {
     label: String,
     initial_pods: Vec<String>,
     /// The original replica counts of Deployments that were scaled to 0, by `namespace/name`.
-    scaled: Mutex<BTreeMap<String, i32>>,
+    original_replicas: Mutex<BTreeMap<String, i32>>,
     /// Container restart counts at the start of the run, by pod UID. Pods created later count from 0.
     restarts: Mutex<BTreeMap<String, i32>>,
 }
@@ -85,7 +85,7 @@ impl DeployedOperator {
         Ok(Self {
             kube: kube.clone(),
             label: label.to_owned(),
-            scaled: Mutex::default(),
+            original_replicas: Mutex::default(),
             pods: store,
             initial_pods: found.items.iter().map(namespaced_name).collect(),
             restarts: Mutex::new(restarts),
@@ -122,7 +122,7 @@ impl DeployedOperator {
     }
 
     /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
-    pub(super) async fn scale_to_zero_or_back(&self, up: bool) -> WorldResult {
+    pub(super) async fn set_scaled_up(&self, up: bool) -> WorldResult {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
         let found =
@@ -132,7 +132,7 @@ impl DeployedOperator {
             let namespace = deployment.metadata.namespace.unwrap_or_default();
             let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
-            let replicas = save_or_restore_replicas(&mut self.scaled.lock(), key, current, up);
+            let replicas = save_or_restore_replicas(&mut self.original_replicas.lock(), key, current, up);
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;

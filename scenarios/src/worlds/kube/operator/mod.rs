@@ -89,7 +89,7 @@ impl Operator {
 
     pub(crate) async fn stop(&self) -> WorldResult {
         match self {
-            Self::Deployed(operator) => return operator.scale_to_zero_or_back(false).await,
+            Self::Deployed(operator) => return operator.set_scaled_up(false).await,
             Self::InProcess(operator) => operator.kill(),
             Self::Program(operator) => operator.kill(),
         }
@@ -98,11 +98,11 @@ impl Operator {
 
     pub(crate) async fn start(&self) -> WorldResult {
         let started = match self {
-            Self::Deployed(operator) => return operator.scale_to_zero_or_back(true).await,
+            Self::Deployed(operator) => return operator.set_scaled_up(true).await,
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| host_error("the operator again", &error))
+        started.map_err(|error| failed_to_run_error("the operator again", &error))
     }
 
     /// Suspends or resumes the operator process. Only a child process supports this.
@@ -115,7 +115,7 @@ impl Operator {
         let signalled = operator.set_paused(paused);
         let command =
             if paused { "kill -STOP on the operator" } else { "kill -CONT on the operator" };
-        signalled.map_err(|error| host_error(command, &error))
+        signalled.map_err(|error| failed_to_run_error(command, &error))
     }
 
     /// Whether the operator runs in this process, where its requests can be intercepted.
@@ -153,7 +153,7 @@ impl Operator {
     }
 }
 
-fn host_error(doing: &str, error: &std::io::Error) -> WorldOperationError {
+fn failed_to_run_error(doing: &str, error: &std::io::Error) -> WorldOperationError {
     WorldOperationError::Host { doing: doing.to_owned(), why: error.to_string() }
 }
 

@@ -96,7 +96,7 @@ impl ApiServer {
     }
 }
 
-pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
+pub(crate) fn pod_limit_range_violations(range: &Value, spec: &Value) -> Vec<String> {
     let mut violations = Vec::new();
     for limit in range["spec"]["limits"].as_array().into_iter().flatten() {
         let mut check = |requests: &ResourceAmounts, limits: &ResourceAmounts| {
@@ -120,7 +120,7 @@ pub(crate) fn pod_violations(range: &Value, spec: &Value) -> Vec<String> {
 }
 
 /// Returns a PVC's violations of a LimitRange. PVCs have only requests, no limits.
-pub(crate) fn claim_violations(range: &Value, spec: &Value) -> Vec<String> {
+pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<String> {
     let requests = parse_resource_list(&spec["resources"]["requests"]);
     let mut violations = Vec::new();
     for limit in limit_range_items_of_type(range, "PersistentVolumeClaim") {

@@ -37,7 +37,7 @@ pub static PERSISTENT_VOLUME_CLAIMS: Resource = Resource::from_built_in_kind(&Ki
     validate_update,
     admit_update: admit_pvc_expansion,
     warn: |claim| warnings::claim_warnings(&claim["spec"], "spec"),
-    limits: Some(limits::claim_violations),
+    limits: Some(limits::pvc_limit_range_violations),
     grows: true,
     uses: quota_usage,
     columns: &[

@@ -159,7 +159,7 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
     let is_changed = |field: &&str| {
         let (new, old) = (&job["spec"][field], &live["spec"][field]);
         match *field {
-            "template" if never_started => without_scheduling(new) != without_scheduling(old),
+            "template" if never_started => without_scheduling_fields(new) != without_scheduling_fields(old),
             _ => new != old,
         }
     };
@@ -170,7 +170,7 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
 }
 
 /// Returns a pod template without its scheduling fields, which are mutable until a suspended Job first starts.
-fn without_scheduling(template: &Value) -> Value {
+fn without_scheduling_fields(template: &Value) -> Value {
     let mut template = template.clone();
     for (path, fields) in [
         (&["metadata"][..], &["labels", "annotations"][..]),

@@ -52,7 +52,7 @@ pub static PODS: Resource = Resource::from_built_in_kind(&Kind {
     validate_update: validation::validate_update,
     complete: |pod| add_default_tolerations(ensure_object(&mut pod["spec"])),
     warn: warnings::pod_warnings,
-    limits: Some(limits::pod_violations),
+    limits: Some(limits::pod_limit_range_violations),
     uses: quota_usage,
     grace: Some(grace_period_seconds),
     selectable: &[
