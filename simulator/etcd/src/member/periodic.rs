@@ -39,8 +39,7 @@ impl Member {
         self.advance(now);
     }
 
-    /// Fast-forwards the election timer until `keep_ticks` ticks remain, as etcd does at startup to elect a leader
-    /// soon.
+    /// Fast-forwards the election timer until `keep_ticks` ticks remain. etcd does so to hasten the first election.
     pub(crate) fn advance_election_timer(&mut self, keep_ticks: usize) {
         self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
     }
