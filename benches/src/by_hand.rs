@@ -53,14 +53,15 @@ pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>
     let prepared = worlds::prepare_world(WorldKind::Kube, None, &options.kube)
         .map_err(|error| format!("prepare the cluster: {}", error.0))?;
     let PrepareOutcome::Here(world) = prepared else {
-        return Err("prepare the cluster in this process".into());
+        return Err("prepare the cluster: the setup ran in a child process, which this benchmark \
+                    does not support".into());
     };
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {
         let seconds = time_scaling_by_operator(&world, &scenario);
         operator.push(seconds.map_err(|error| format!("scale with the operator: {error}"))?);
         let (seconds, path) = (time_scaling_by_script(options), options.script.display());
-        script.push(seconds.map_err(|error| format!("scale with {path}: {error}"))?);
+        script.push(seconds.map_err(|error| format!("scale with the script {path}: {error}"))?);
         println!("round {round} of {} done", options.rounds);
     }
     println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");
@@ -124,8 +125,8 @@ fn time_scaling_by_script(
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
         format!(
-            "the script must succeed and print {} timings, one per scaling step, but it printed \
-             {text:?} ({})",
+            "expected the script to succeed and print {} lines of `SIZE SECONDS`, one per scaling \
+             step. It printed {text:?} and ended with {}",
             count, output.status
         )
         .into()

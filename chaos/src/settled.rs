@@ -38,19 +38,19 @@ impl Observation {
         for pod in &self.pods {
             if !is_same_quantity(pod.memory_limit.as_deref(), resource.memory_limit.as_deref()) {
                 let (limit, desired) = (shown(&pod.memory_limit), shown(&resource.memory_limit));
-                return Err(format!("{} has memory limit {limit}, expected {desired}", pod.name));
+                return Err(format!("pod {} has memory limit {limit}, expected {desired}", pod.name));
             }
             if pod.volume_going {
-                return Err(format!("the PVC of {} is terminating", pod.name));
+                return Err(format!("the PVC of pod {} is terminating", pod.name));
             }
             let classes = pod.storage_class.as_ref().zip(resource.storage_class.as_ref());
             if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
-                return Err(format!("{} has StorageClass {class}, expected {desired}", pod.name));
+                return Err(format!("the PVC of pod {} has StorageClass {class}, expected {desired}", pod.name));
             }
             let (size, desired) = (&pod.volume_size, &resource.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let (size, desired) = (shown(size), shown(desired));
-                return Err(format!("{} has volume size {size}, expected {desired}", pod.name));
+                return Err(format!("pod {} has volume size {size}, expected {desired}", pod.name));
             }
         }
         Ok(())
@@ -85,10 +85,10 @@ impl Observation {
             let list = pod.member.as_ref().and_then(|member| member.list.as_ref());
             let list = list.filter(|list| list.linearizable);
             let list =
-                list.ok_or_else(|| format!("{} returned no linearizable member list", pod.name))?;
+                list.ok_or_else(|| format!("member {} returned no linearizable member list", pod.name))?;
             if list.ids() != ids || list.voter_ids() != ids {
                 let name = &pod.name;
-                return Err(format!("the member list of {name} differs from the running voters"));
+                return Err(format!("{name} reports a member list that differs from the running voters"));
             }
         }
         if count == 0 {

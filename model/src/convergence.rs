@@ -179,5 +179,5 @@ fn is_ordinal_unused(member: &MemberState, seen: &OrdinalObjects) -> bool {
 fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
     let view = OperatorView::from_world(world, TimeSinceChange::Old, None);
     let plan = decisions.describe_plan(&view);
-    format!("{world}\n     operator's plan after ten minutes: {plan}")
+    format!("{world}\n     the operator's plan after ten minutes in this state: {plan}")
 }

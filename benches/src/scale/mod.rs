@@ -213,7 +213,7 @@ impl BenchmarkRun {
             "  time from a spec edit to the operator's first write, with 10% of the clusters \
              unresponsive ({EDIT_COUNT} edits):"
         );
-        println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} over 1 s");
+        println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} edits took over 1 s");
         println!("    peak memory {:.0} MiB; {summary}", self.operator.memory_mib("VmHWM:")?);
         Ok(())
     }
@@ -241,7 +241,7 @@ fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clust
     let others = (total - leases - watches).max(0.0);
     println!("  API requests in five minutes: {total:.0} ({:.3} per cluster)", total / clusters);
     println!(
-        "    {leases:.0} for the Lease, {watches:.0} watch renewals, {others:.0} others ({:.3} per cluster)",
+        "    {leases:.0} Lease requests, {watches:.0} watch renewals, {others:.0} others ({:.3} per cluster)",
         others / clusters
     );
     eprintln!("API requests during the idle period: {by_kind:?}");

@@ -98,7 +98,7 @@ impl Expression {
         }
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value =
-            value.and_then(|it| take(&it).ok_or_else(|| format!("{it:?} is not {expected}")));
+            value.and_then(|it| take(&it).ok_or_else(|| format!("the result {it:?} is not {expected}")));
         let mut summary = self.summary.lock();
         summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());
         summary.last = Some(value.as_ref().map(T::to_string).map_err(String::clone));

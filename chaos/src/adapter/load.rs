@@ -22,9 +22,9 @@ pub enum AdapterError {
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0} (listed under `install` in the adapter). Searched the adapter's directory, the \
-         operator binary's parent directories and the current directory. Check the path in \
-         --operator, or run from the operator's checkout"
+        "find {0}, a CRD path that the adapter file lists under `install`. Searched the adapter's \
+         directory, the operator binary's parent directories and the current directory. Check the \
+         path in --operator, or run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }
@@ -104,7 +104,7 @@ fn check_placeholders(
     if let Some(unknown) = placeholder_names(text).find(|it| !known.contains(it)) {
         let known = known.join(", ");
         return Err(format!(
-            "{key} uses the unknown placeholder ${{{unknown}}}; available: {known}"
+            "{key} uses the unknown placeholder ${{{unknown}}}; use one of: {known}"
         ));
     }
     match needed.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {

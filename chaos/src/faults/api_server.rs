@@ -34,19 +34,19 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "stop the API server for <duration>",
         older_words: Some("take the API server away for <duration>"),
-        cause: "an upgrade of a control plane that has only one API server",
+        cause: "simulates an upgrade of a control plane that has only one API server",
         begin: |it| it.world.stop_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "freeze the API server for <duration>",
-        cause: "a control plane that has lost its own etcd quorum, or is out of memory",
+        cause: "simulates a control plane that has lost its own etcd quorum, or is out of memory",
         begin: |it| it.world.freeze_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "slow down the API server for <duration>",
-        cause: "an overloaded control plane: every response takes 2 s longer",
+        cause: "simulates an overloaded control plane: every response takes 2 s longer",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY))))
         },
@@ -54,8 +54,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "slow down the API server by <delay> for <duration>",
-        cause: "an overloaded control plane: each response to the operator is late by the given \
-                delay",
+        cause: "simulates an overloaded control plane: each response to the operator is late by \
+                the given delay",
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
@@ -66,15 +66,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "let the API server reject writes for <duration>",
         older_words: Some("let the API server refuse writes for <duration>"),
-        cause: "Kubernetes' own etcd is out of space: all writes of the operator and of simulated \
-             controllers are rejected",
+        cause: "simulates a full etcd database in the control plane: all writes by the operator \
+                and by simulated controllers are rejected",
         begin: |it| ready_future(reject_writes(it, WriteOutage::Storage)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server reject some writes for <duration>",
         older_words: Some("let the API server refuse some writes for <duration>"),
-        cause: "one of two API servers cannot write: every second write of the operator is rejected",
+        cause: "simulates two API servers, one of which cannot write: half of the operator's \
+                writes are rejected",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
                 (odd && call.writes).then(|| outage_response(WriteOutage::Storage))
@@ -86,15 +87,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "let a webhook reject writes for <duration>",
         older_words: Some("let a webhook refuse writes for <duration>"),
-        cause: "an admission webhook is down: all writes by the operator and simulated controllers \
-             fail, except to the operator's Lease",
+        cause: "simulates an admission webhook outage: writes by the operator and by simulated \
+                controllers fail, but the operator can still renew its Lease",
         begin: |it| ready_future(reject_writes(it, WriteOutage::Webhook)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server return conflicts for <duration>",
         older_words: Some("let the API server see conflicts for <duration>"),
-        cause: "another client writes the same objects: every second write of the operator conflicts",
+        cause: "simulates another client that writes the same objects: half of the operator's \
+                writes fail with a conflict",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
                 let message = "the object has been modified";
@@ -105,8 +107,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "let the API server throttle for <duration>",
-        cause: "API Priority and Fairness under load: every second request of the operator is \
-             throttled",
+        cause: "simulates API Priority and Fairness under load: half of the operator's requests \
+                are throttled",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
@@ -117,8 +119,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "drop API server responses for <duration>",
         older_words: Some("lose answers of the API server for <duration>"),
-        cause: "a load balancer drops connections: every second write succeeds, but its response \
-             is lost",
+        cause: "simulates a load balancer that drops connections: the operator's writes take \
+                effect, but half of the responses are lost",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
                 (odd && call.writes).then_some(LoseAnswer)
@@ -130,7 +132,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "stall the watches for <duration>",
         older_words: Some("silence the watches for <duration>"),
-        cause: "a lagging watch cache: the operator misses intermediate states",
+        cause: "simulates a lagging watch cache: the operator misses intermediate states",
         begin: |it| ready_future(silence_watches(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -138,15 +140,17 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "one API server lags behind, so the operator reads old state (Sieve, OSDI 2022)",
+        cause: "simulates an API server that lags behind the others, so the restarted operator \
+                reads stale objects (see the Sieve paper, OSDI 2022)",
         meets: |_| Some(STALE_READ_COVERAGE_KEY.to_owned()),
         begin: |it| Box::pin(restart_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "apply an older CRD for <duration>",
-        cause: "a Helm rollback or a stale CRD in git. The API server drops the fields that the \
-                older CRD lacks, and the user reapplies them after the fault",
+        cause: "simulates a Helm rollback or a stale CRD in git. The API server drops the fields \
+                that the older CRD lacks. When the fault ends, the dropped spec fields are \
+                reapplied",
         odds: 0.15,
         is_drawn: false,
         damage: Some(DamageKind::Schema),

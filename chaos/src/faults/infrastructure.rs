@@ -18,28 +18,29 @@ const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "keep moving the leader for <duration>",
-        cause: "late heartbeats from slow disks or starved CPUs: the leader changes twice a second",
+        cause: "simulates repeated elections caused by slow disks or starved CPUs: the etcd \
+                leader changes twice a second",
         is_expensive: true,
         begin: |it| ready_future(election_storm::start_election_storm(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let DNS fail for <duration>",
-        cause: "cluster DNS is overloaded or being restarted",
+        cause: "simulates an overloaded or restarting cluster DNS service",
         begin: |it| ready_future(fail_dns(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the image registry for <duration>",
         older_words: Some("take the image registry away for <duration>"),
-        cause: "a registry outage or pull rate limit",
+        cause: "simulates an image registry outage or a pull rate limit",
         begin: |it| ready_future(disable_registry(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the backup store for <duration>",
         older_words: Some("take the store of backups away for <duration>"),
-        cause: "the backup store restarts, or temporarily rejects all requests",
+        cause: "simulates a backup store that is restarting or temporarily rejects all requests",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.away))),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
@@ -47,15 +48,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the backup store for <duration>",
         older_words: Some("slow down the store of backups for <duration>"),
-        cause: "a very large database or a slow link: transferring a snapshot takes more than a minute",
+        cause: "simulates a very large database or a slow link: transferring a snapshot takes \
+                more than a minute",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.slow))),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let GitOps prune untracked objects for <duration>",
         older_words: Some("let a tool prune what is not in git for <duration>"),
-        cause: "Argo CD with `prune` and `selfHeal` deletes objects that have its tracking label \
-                but are not in git",
+        cause: "simulates Argo CD with `prune` and `selfHeal` enabled: objects that have Argo \
+                CD's tracking label but are not in git are deleted",
         is_expensive: true,
         begin: |it| ready_future(pruning::start_gitops_pruning(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
@@ -63,7 +65,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
     FaultDefinition {
         words: "multiply the traffic by <factor> for <duration>",
-        cause: "a load spike from a batch job, or from all clients reconnecting at once",
+        cause: "simulates a load spike from a batch job, or from all clients reconnecting at once",
         is_expensive: true,
         is_drawn: false,
         ..INFRASTRUCTURE_FAULT_DEFAULTS

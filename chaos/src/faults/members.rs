@@ -15,49 +15,53 @@ const SLOW_FSYNC_DELAY: Duration = Duration::from_millis(1200);
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "pause <member> for <duration>",
-        cause: "a VM live migration, a frozen cgroup, SIGSTOP",
+        cause: "simulates an etcd process that is suspended by a VM live migration, a frozen \
+                cgroup or SIGSTOP",
         begin: |it| it.world.freeze(it),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "partition <member> for <duration>",
         older_words: Some("cut off <member> for <duration>"),
-        cause: "a network partition from a failed switch or overlay network",
+        cause: "simulates a network partition caused by a failed switch or overlay network",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "drop traffic to <member> for <duration>",
         older_words: Some("cut what reaches <member> for <duration>"),
-        cause: "a firewall rule or an asymmetric route",
+        cause: "simulates a firewall rule or asymmetric route that drops the member's inbound \
+                packets",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: false }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "drop traffic from <member> for <duration>",
         older_words: Some("cut what leaves <member> for <duration>"),
-        cause: "a firewall rule or an asymmetric route, in the outbound direction",
+        cause: "simulates a firewall rule or asymmetric route that drops the member's outbound \
+                packets",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: false, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "partition <member> from <peer> for <duration>",
         older_words: Some("cut the link between <member> and <peer> for <duration>"),
-        cause: "a partial network partition: two members cannot reach each other, but all other \
-                members reach both",
+        cause: "simulates a partial network partition: two members cannot reach each other, but \
+                all other members reach both",
         is_drawn: false,
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "slow down the network of <member> for <duration>",
-        cause: "a congested or lossy link: each packet takes 300 ms longer",
+        cause: "simulates a congested or lossy link: each packet takes 300 ms longer",
         begin: |it| it.world.disturb(it, NetworkFault::Late),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "slow down the disk of <member> for <duration>",
-        cause: "a noisy neighbour on the disk, or a volume out of burst credit: an fsync takes 1.2 s",
+        cause: "simulates an overloaded disk, or a volume that is out of burst credits: each \
+                fsync takes 1.2 s",
         begin: |it| {
             let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
             ready_future(alter_disks_during_fault(it, slow_down, Disk::reset_fsync_latency))
@@ -67,7 +71,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The member exits as soon as it has to write.
     FaultDefinition {
         words: "fill the disk of <member> for <duration>",
-        cause: "the disk fills up with log files, or with a database that is never compacted",
+        cause: "simulates a disk that has filled up with log files, or with a database that is \
+                never compacted",
         begin: |it| {
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
             ready_future(alter_disks_during_fault(it, fill, free))

@@ -27,41 +27,45 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "power off the node of <member> for <duration>",
         older_words: Some("switch off the node of <member> for <duration>"),
-        cause: "a machine that loses power or is rebooted",
+        cause: "simulates a machine that loses power or is rebooted",
         begin: |it| it.world.power(it, NodePowerState::Off),
         ..NODE_FAULT_DEFAULTS
     },
     // The node's containers keep running.
     FaultDefinition {
         words: "stop the kubelet of <member> for <duration>",
-        cause: "a kubelet that is being upgraded, or hangs",
+        cause: "simulates a kubelet that hangs or is being upgraded",
         begin: |it| it.world.power(it, NodePowerState::KubeletDown),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "keep the mounted files of <member> stale for <duration>",
         older_words: Some("leave old files with <member> for <duration>"),
-        cause: "a kubelet whose watch of Secrets is stuck",
+        cause: "simulates a kubelet whose watch of Secrets is stuck, so the files mounted in the \
+                pod are not updated",
         begin: |it| it.world.power(it, NodePowerState::OldFiles),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "drain the node of <member> for <duration>",
-        cause: "maintenance: `kubectl drain`, then `uncordon`",
+        cause: "simulates node maintenance: `kubectl drain`, followed by `kubectl uncordon` when \
+                the fault ends",
         begin: |it| Box::pin(drain_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "cordon the node of <member> for <duration>",
         older_words: Some("close the node of <member> for <duration>"),
-        cause: "`kubectl cordon`: a node pool upgrade cordons all nodes long before it drains them",
+        cause: "simulates a node pool upgrade, which runs `kubectl cordon` on nodes long before \
+                draining them",
         begin: |it| Box::pin(cordon_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "replace the node of <member> after <duration>",
         older_words: Some("take away the node of <member> for <duration>"),
-        cause: "a spot instance is reclaimed with its disks, and a replacement joins the same zone",
+        cause: "simulates a reclaimed spot instance: the node and its disks are lost, and a new \
+                node joins the same zone",
         odds: 0.15,
         destroys_data: true,
         begin: |it| ready_future(replace_node(it)),
@@ -70,7 +74,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "remove the node of <member> permanently",
         older_words: Some("remove the node of <member> for good"),
-        cause: "a hardware failure, or a node pool that scales down",
+        cause: "simulates a hardware failure, or a node pool that scales down",
         odds: 0.15,
         destroys_data: true,
         begin: |it| it.world.remove_node(it),

@@ -25,34 +25,36 @@ const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill the operator",
-        cause: "the operator's pod crashes, is upgraded or is evicted",
+        cause: "simulates a crash, upgrade or eviction of the operator's pod",
         begin: |it| it.world.kill_operator(),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the operator for <duration>",
-        cause: "the operator's node fails, or its Deployment is scaled to zero",
+        cause: "simulates a failure of the operator's node, or an operator Deployment that is \
+                scaled to zero",
         begin: |it| it.world.stop_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "pause the operator for <duration>",
-        cause: "a VM live migration, or CPU throttling",
+        cause: "simulates an operator process that is suspended by a VM live migration or by CPU \
+                throttling",
         begin: |it| it.world.pause_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "run two operators for <duration>",
-        cause: "the operator is installed twice, or a paused leader resumes after another \
-                replica has taken its Lease",
+        cause: "simulates a duplicate operator installation, or a paused leader that resumes \
+                after another replica has taken over the Lease",
         begin: |it| ready_future(run_second_operator(it, None)),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "run a second operator of another version for <duration>",
         older_words: Some("run an operator of another build beside ours for <duration>"),
-        cause: "a different operator version runs on a developer's laptop or in a second \
-             installation",
+        cause: "simulates a different operator version that runs on a developer's laptop or in a \
+                second installation",
         odds: 0.05,
         begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OlderOperatorInterceptor)))),
         ..OPERATOR_FAULT_DEFAULTS
@@ -60,7 +62,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The call is never sent.
     FaultDefinition {
         words: "kill the operator before its <nth> <call>",
-        cause: "a crash in the middle of a sequence of writes",
+        cause: "simulates an operator crash in the middle of a sequence of writes",
         meets: |call| Some(operator_kill_coverage_key(CallTiming::Before, call)),
         begin: |it| ready_future(schedule_operator_kill(it, CallTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
@@ -68,7 +70,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The call takes effect, but the operator never sees the response.
     FaultDefinition {
         words: "kill the operator after its <nth> <call>",
-        cause: "a crash in the middle of a sequence of writes",
+        cause: "simulates an operator crash in the middle of a sequence of writes",
         meets: |call| Some(operator_kill_coverage_key(CallTiming::After, call)),
         begin: |it| ready_future(schedule_operator_kill(it, CallTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS

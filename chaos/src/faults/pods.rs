@@ -21,20 +21,20 @@ use crate::{
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill <member>",
-        cause: "a crash of the process, or the kernel's out-of-memory killer",
+        cause: "simulates an etcd process that crashes or is OOM-killed",
         begin: |it| it.world.kill(it),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod of <member>",
-        cause: "a user or a controller deletes a pod",
+        cause: "simulates a pod deletion by a user or a controller",
         begin: |it| Box::pin(delete_pod(it)),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod and the PVC of <member>",
         older_words: Some("delete the pod and the volume of <member>"),
-        cause: "a user resets a member, or a local disk is replaced",
+        cause: "simulates a user who resets a member, or the replacement of a local disk",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
         begin: |it| Box::pin(delete_claims(it).and_then(move |_| delete_pod(it))),
@@ -44,8 +44,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "delete the PVC of <member>",
         older_words: Some("delete the volume claim of <member>"),
-        cause: "`kubectl delete pvc` on a PVC that is in use: the PVC stays in Terminating while \
-                the pod keeps running",
+        cause: "simulates `kubectl delete pvc` on a PVC that is in use: the PVC stays in \
+                Terminating while the pod keeps running",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(async move { delete_claims(it).await.map(drop) }),
@@ -55,7 +55,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "force-delete the PVC of <member>",
         older_words: Some("force-delete the volume claim of <member>"),
-        cause: "a user removes the finalizer from a PVC that is stuck in Terminating",
+        cause: "simulates a user who removes the finalizer from a PVC that is stuck in \
+                Terminating",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(force_delete_claims(it)),
@@ -63,14 +64,14 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "evict the pod of <member>",
-        cause: "a node drain, or an autoscaler that removes the node",
+        cause: "simulates a node drain, or an autoscaler that removes the node",
         begin: |it| Box::pin(evict_pod(it.world.kube(), &it.namespace, &it.victim.pod)),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "wipe the data of <member>",
         older_words: Some("lose the data of <member>"),
-        cause: "a local disk that is empty after a restart",
+        cause: "simulates a local disk that is empty after a restart",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),
         ..DEFAULT_DEFINITION
@@ -78,7 +79,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The write-ahead log fails its checksum.
     FaultDefinition {
         words: "corrupt the data of <member>",
-        cause: "a disk that acknowledges writes it did not persist, or a torn write",
+        cause: "simulates a torn write, or a disk that acknowledges writes without persisting \
+                them",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt_wal)),
         ..DEFAULT_DEFINITION
@@ -87,7 +89,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // after an hour at the earliest, when a scripted scenario is already over.
     FaultDefinition {
         words: "flip a bit in the database of <member>",
-        cause: "silent corruption of a page in memory or on disk",
+        cause: "simulates silent corruption of a database page, in memory or on disk",
         odds: 0.0,
         destroys_data: true,
         damage: Some(DamageKind::Database),

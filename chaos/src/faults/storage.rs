@@ -22,8 +22,9 @@ const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
-        cause: "a volume is restored from an older snapshot. The fault is injected only if a \
-                majority of the voters would still have the member's Raft log entries",
+        cause: "simulates restoring the member's volume from an older snapshot. The fault is \
+                injected only if a majority of the voters would still have the member's Raft log \
+                entries",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,
@@ -35,15 +36,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "lose an object in the backup store",
         older_words: Some("lose an object in the store of backups"),
-        cause: "a lifecycle rule or a mistaken deletion: one snapshot, manifest or log file is \
-             lost permanently",
+        cause: "simulates a deletion by a bucket lifecycle rule or by mistake: one snapshot, \
+                manifest or log file is lost permanently",
         begin: |it| ready_future(remove_random_backup_object(it).map(drop)),
         ..BACKUP_OBJECT_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "delay an object in the backup store for <duration>",
         older_words: Some("delay an object in the store of backups for <duration>"),
-        cause: "a bucket is replicated out of order, so one backup file is missing for a while",
+        cause: "simulates out-of-order bucket replication: one backup file is missing for a while",
         begin: |it| ready_future(hide_backup_object_temporarily(it)),
         ..BACKUP_OBJECT_FAULT_DEFAULTS
     },

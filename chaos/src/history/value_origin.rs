@@ -23,10 +23,10 @@ pub fn check(history: &History) -> Vec<Violation> {
         let problem = match written.get(value.as_str()) {
             None => Some("which no client wrote".to_owned()),
             Some(put) if put.key != read.key => {
-                Some(format!("which was written to another key, {}", put.key))
+                Some(format!("but that value was written to {}, a different key", put.key))
             }
             Some(put) if put.began > read.ended => {
-                Some("which was written later, after the read had returned".to_owned())
+                Some("but that value was written later, after the read had finished".to_owned())
             }
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
                 format!(

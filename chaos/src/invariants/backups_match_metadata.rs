@@ -101,8 +101,8 @@ impl BackupsMatchMetadata {
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
-                "EtcdBackup {name} changed after it completed, from revision {} of cluster {} to \
-                 revision {has} of cluster {}",
+                "EtcdBackup {name} changed after it completed: it first held revision {} of \
+                 cluster {}, and now holds revision {has} of cluster {}",
                 first.revision, first.cluster, content.cluster
             ));
         }
@@ -115,8 +115,9 @@ impl BackupsMatchMetadata {
         }
         if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
             return Some(format!(
-                "EtcdBackup {name} should have the data of cluster {:x} from before the restore, \
-                 but has revision {has} of cluster {other:x}, which replaced it",
+                "EtcdBackup {name} was taken too late for a pre-restore backup: it should hold \
+                 the data of the old cluster {:x}, but holds revision {has} of the restored \
+                 cluster {other:x}",
                 backup.of_cluster.unwrap_or_default()
             ));
         }
@@ -201,7 +202,7 @@ mod tests {
             let made = backup("u", Some(7), Some(content_at(has)));
             rule.judge(&cluster_at(3, (8, 1_001), made))
         };
-        assert!(check(1_001).expect("a violation").contains("which replaced it"));
+        assert!(check(1_001).expect("a violation").contains("of the restored cluster"));
         let mut rule = BackupsMatchMetadata::default();
         rule.judge(&cluster_at(1, (7, 40), None));
         let made = backup("u", Some(7), Some(content_at(41)));
@@ -216,7 +217,7 @@ mod tests {
         assert_eq!(rule.judge(&cluster_at(1, (7, 40), first)), None);
         let copied = backup("v", None, Some(content_at(41)));
         let check = rule.judge(&cluster_at(9, (7, 41), copied));
-        assert!(check.expect("a violation").contains("from revision 40"));
+        assert!(check.expect("a violation").contains("first held revision 40"));
     }
 
     #[test]

@@ -47,8 +47,9 @@ impl Invariant for NoEmptyReplacement {
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
             return (!is_requested && before.has_data_missing_from(newest)).then(|| {
                 format!(
-                    "a new EtcdCluster (UID {}) at revision {} replaced the old one (UID {}) at \
-                     revision {}, although the user did not request an empty cluster",
+                    "the EtcdCluster was recreated without its data, although the user did not \
+                     request an empty cluster. The new one (UID {}) is at etcd revision {}, and \
+                     the old one (UID {}) had reached revision {}",
                     resource.uid, newest.revision, before.uid, before.revision
                 )
             });
@@ -92,7 +93,7 @@ mod tests {
     fn unrequested_empty_successor_is_a_violation() {
         let evidence =
             violation_for_successor(serving_observation(9, "bb", 1)).expect("a violation");
-        assert!(evidence.contains("at revision 90, although"), "{evidence}");
+        assert!(evidence.contains("had reached revision 90"), "{evidence}");
     }
 
     #[test]

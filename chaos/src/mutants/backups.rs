@@ -15,7 +15,8 @@ const RESTORE_ARGS_POINTER: &str = "/spec/initContainers/0/args";
 pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "revisions-go-back",
-        story: "restores a backup without bumping its revision, so watchers hang (etcd #16028)",
+        story: "restores a backup without bumping the etcd revision, so existing watchers hang \
+                while they wait for a revision that is now in the future (etcd #16028)",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER).and_then(Value::as_array_mut);
@@ -28,21 +29,22 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "reads-any-member",
-        story: "backs up a member without checking whether it lags behind (as cozystack does, by \
-                reading through the Service)",
+        story: "takes the backup from any member, even one with stale data (seen in cozystack, \
+                which reads through the Service)",
         calls: NO_CALLS,
         how: Agents(agents::reads_any_member),
     },
     PlantedBug {
         name: "notes-down-first",
-        story: "writes the backup manifest before the snapshot has been uploaded",
+        story: "writes the backup manifest before the snapshot has been uploaded, so an \
+                incomplete backup looks complete",
         calls: NO_CALLS,
         how: Agents(agents::writes_manifest_first),
     },
     PlantedBug {
         name: "same-distance-again",
-        story: "uses the same revision bump for every restore, so a second restore lowers the \
-             revision",
+        story: "starts every restored cluster at the same fixed revision, so clients see the \
+                revision go backwards after a second restore",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             let fixed = |_: &str| "1000000000".to_owned();
@@ -51,21 +53,22 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "latest-of-anybody",
-        story: "restores the latest backup of any cluster with the same name instead of the \
-             requested backup",
+        story: "ignores which backup was requested, and restores the latest backup of any cluster \
+                with the same name",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| use_latest_backup(pod)),
     },
     PlantedBug {
         name: "backed-up-too-late",
-        story: "takes the pre-restore backup after the restore, so it contains the restored data",
+        story: "takes the pre-restore safety backup too late, so the backup holds the restored \
+                data instead of the data that was replaced",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::back_up_after_restore),
     },
     PlantedBug {
         name: "restored-for-ever",
-        story: "restores whenever the restore annotation is present, even if that restore has \
-             completed",
+        story: "keeps repeating a completed restore for as long as the restore annotation is \
+                present",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::repeat_completed_restore),
     },
@@ -78,7 +81,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "backups-go-with-the-cluster",
-        story: "sets the cluster as owner of its EtcdBackups, so they are deleted with it",
+        story: "makes the EtcdCluster the owner of its EtcdBackups, so deleting the cluster \
+                deletes the EtcdBackups too",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::adopt_unowned_backup),
     },
@@ -96,21 +100,21 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-backup-for-all",
-        story: "keeps only the latest backup, and deletes even those that users requested",
+        story: "deletes every backup except the latest, including backups that users requested",
         calls: NO_CALLS,
         how: Agents(agents::keeps_only_latest_backup),
     },
     PlantedBug {
         name: "made-under-an-old-name",
-        story: "reuses the name of a stored backup, so a copied EtcdBackup refers to different \
-             data",
+        story: "stores a new backup under the name of an existing one, so a recreated EtcdBackup \
+                no longer refers to its original data",
         calls: NO_CALLS,
         how: Agents(agents::ignores_existing_backups),
     },
     PlantedBug {
         name: "drill-in-the-way",
-        story: "labels restore test (drill) pods like members, so a user's Service routes traffic \
-             to them",
+        story: "gives the pods of a restore test (drill) the same label as the members, so a \
+                user's Service routes clients to the test pods",
         calls: &["POST etcdclusters"],
         how: Object(|cluster, _| {
             let metadata = &mut cluster["spec"]["podTemplate"]["metadata"];
@@ -119,8 +123,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "later-than-asked",
-        story: "restores to a revision after the requested one, so the unwanted writes are \
-             restored too",
+        story: "restores to a later revision than requested, which brings back writes that the \
+                user wanted to undo",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             let later = |to: &str| (to.parse::<i64>().unwrap_or_default() + 20).to_string();
@@ -145,7 +149,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "stores a continuous backup that lacks some revisions as if it were complete",
+        story: "loses some revisions from the continuous backup, but names the log files as if \
+                there were no gap",
         calls: NO_CALLS,
         how: Agents(archiver::hides_log_gap),
     },
@@ -158,14 +163,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "half-a-revision",
-        story: "ends a log file of the continuous backup in the middle of a transaction",
+        story: "stores only part of a transaction in the continuous backup",
         calls: NO_CALLS,
         how: Agents(archiver::drops_transaction_write),
     },
     PlantedBug {
         name: "in-another-order",
-        story: "reorders the writes of a transaction in the continuous backup, which only a \
-                HashKV comparison detects",
+        story: "stores the writes of a transaction in the wrong order in the continuous backup. \
+                Only a comparison of etcd's HashKV values detects this",
         calls: NO_CALLS,
         how: Agents(archiver::reorders_transaction_writes),
     },

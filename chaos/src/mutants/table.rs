@@ -14,8 +14,9 @@ const CLUSTER_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdclusters/status"];
 pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "voter-instead-of-learner",
-        story: "adds members as voters, so scaling from 1 to 2 loses quorum immediately (seen in \
-                this operator's Go predecessor and etcd #3477)",
+        story: "adds members as voters instead of learners, so scaling from 1 to 2 loses quorum \
+                as soon as the second member is added (seen in this operator's Go predecessor and \
+                etcd #3477)",
         calls: &["MemberAdd"],
         // `MemberAddRequest.isLearner` is field 2.
         how: Message(|mut message| {
@@ -47,7 +48,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "new-for-ever",
-        story: "writes `initial-cluster-state: new` after the bootstrap (etcd #12227)",
+        story: "configures joining members with `initial-cluster-state: new` instead of \
+                `existing` (etcd #12227)",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("initial-cluster-state: existing", "initial-cluster-state: new"),
     },
@@ -60,8 +62,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-data-dir",
-        story: "uses the same data directory for every member ID, so stale data is reused \
-             (cozystack #336)",
+        story: "uses the same data directory for every member ID, so a replacement member starts \
+                with the removed member's data (cozystack #336)",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
@@ -96,8 +98,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "pod-goes-first",
-        story: "scales down the StatefulSet before removing the member (many operators; \
-             zookeeper-operator #314)",
+        story: "scales down the StatefulSet before removing the member from etcd (seen in many \
+                operators, such as zookeeper-operator #314)",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, most| {
             let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -109,7 +111,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "ordered-pods",
-        story: "starts pods one at a time, so none becomes ready after a power loss (gluster/gcs #74)",
+        story: "starts each pod only after the previous one is ready. This deadlocks after a \
+                power loss, because the first pod needs quorum to become ready (gluster/gcs #74)",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Text("\"Parallel\"", "\"OrderedReady\""),
     },
@@ -133,8 +136,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "restart-storm",
-        story: "makes the liveness probe depend on quorum, so one election restarts all members \
-             (improbable #82)",
+        story: "makes the liveness probe depend on quorum, so the probe fails during a leader \
+                election and the kubelet restarts all members (improbable #82)",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
             let container = &mut set["spec"]["template"]["spec"]["containers"][0];
@@ -147,7 +150,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "names-when-ready",
-        story: "publishes DNS records only for ready members, but members need DNS to become ready",
+        story: "publishes DNS records only for ready members. This deadlocks, because members \
+                need those records to find each other and become ready",
         calls: &["PATCH services"],
         how: Object(|service, _| remove_field(&mut service["spec"], "publishNotReadyAddresses")),
     },
@@ -171,7 +175,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "kept-volumes",
-        story: "leaves PVCs behind that should be deleted with the cluster (etcd-druid #1369)",
+        story: "leaves the PVCs behind when the cluster is deleted, even if the spec asks to \
+                delete them (etcd-druid #1369)",
         calls: &["PATCH persistentvolumeclaims", "POST persistentvolumeclaims"],
         how: Object(|claim, _| remove_owner_references(claim)),
     },
@@ -187,7 +192,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "frozen-status",
-        story: "stops updating the status, so it becomes stale (cozystack #367, etcd-io #358)",
+        story: "stops updating the EtcdCluster's status (cozystack #367, etcd-io #358)",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: PretendAfter(12),
     },
@@ -230,7 +235,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "hot-loop",
-        story: "writes a different status on every reconcile, which triggers the next reconcile",
+        story: "writes a different status on every reconcile, so each write triggers another \
+                reconcile in an endless loop",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, count| {
             *count += 1;
@@ -287,8 +293,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "claim-template-is-kept",
-        story: "does not recreate the StatefulSet to change its immutable volumeClaimTemplates, \
-                so a new StorageClass never takes effect (etcd-druid #481)",
+        story: "never applies a new StorageClass, because volumeClaimTemplates are immutable and \
+                the StatefulSet is not recreated (etcd-druid #481)",
         calls: &["DELETE statefulsets"],
         how: PretendAfter(0),
     },
@@ -306,20 +312,22 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "remove-before-add",
-        story: "removes a healthy member with a terminating PVC before a replacement has joined",
+        story: "removes a healthy member as soon as its PVC is terminating, instead of first \
+                adding a replacement",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_member_before_replacing),
     },
     PlantedBug {
         name: "restart-into-nothing",
-        story: "restarts a pod whose PVC is terminating, which deletes the volume",
+        story: "restarts a pod whose PVC is terminating, so the PVC deletion completes and the \
+                member loses its data",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::restart_with_terminating_pvc),
     },
     PlantedBug {
         name: "clears-up-at-once",
-        story: "deletes the other members' volumes immediately after recovering quorum from one \
-                surviving member",
+        story: "recovers quorum from one surviving member and immediately deletes the other \
+                members' volumes, which may hold newer writes",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::delete_pvcs_after_recovery),
     },
@@ -331,7 +339,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "signed-before-trusted",
-        story: "serves certificates from a new CA before the members trust it (cert-manager #2478)",
+        story: "uses certificates signed by a new CA before the members trust that CA \
+                (cert-manager #2478)",
         calls: &["POST configmaps"],
         how: Object(|config, _| {
             for key in ["ca.crt", "peer-ca.crt"] {
@@ -356,7 +365,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "locks-clients-out",
-        story: "closes the plaintext client listener as soon as the TLS listener is enabled",
+        story: "closes the plaintext client listener as soon as the TLS listener is enabled, \
+                which locks out clients that do not use TLS yet",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text(",http://0.0.0.0:2379", ""),
     },
@@ -369,15 +379,16 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "shows-hosts-the-door",
-        story: "removes the members of a joined external cluster without approval, as soon as \
-                one of the operator's members has the data",
+        story: "joins an external etcd cluster, then removes the original members without the \
+                user's approval as soon as one new member has the data",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_external_member),
     },
     PlantedBug {
         name: "asks-nobody-for-his-quota",
-        story: "joins an external cluster with a smaller backend quota, so one NOSPACE alarm \
-             blocks all writes",
+        story: "adds members to an external etcd cluster with a smaller backend quota than the \
+                existing members have, so a new member raises a NOSPACE alarm that blocks all \
+                writes",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },

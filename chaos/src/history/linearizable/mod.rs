@@ -76,7 +76,7 @@ pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
                 invariant: RULE_NAME,
                 at: operations.iter().map(|it| it.ended).max().unwrap_or_default(),
                 why: format!(
-                    "the linearizability check of {all} gave up after {steps} steps; to use \
+                    "the linearizability checker gave up after {steps} steps on {all}. To try \
                      another checker, export the recorded client requests with `scenarios run \
                      --history FILE`"
                 ),
