@@ -17,7 +17,7 @@ use operator::api::{EtcdCluster, Phase};
 use serde_json::json;
 use tokio::time::Instant;
 
-/// How many clusters share a namespace. Low, since controllers scan whole namespaces and huge ones are unrealistic.
+/// How many clusters share a namespace. Kept realistically low, because controllers scan a whole namespace at a time.
 const CLUSTERS_PER_NAMESPACE: usize = 20;
 /// How many clusters are created at the same time. The limit lets a control plane on one CPU core keep up.
 const MAX_CONCURRENT_LAUNCHES: usize = 50;

@@ -1,6 +1,6 @@
 //! Measures how CPU time, memory and API requests scale with the number of clusters, members and days.
 //!
-//! Each point runs in its own process and is saved before the next starts, so an interrupted run keeps its results.
+//! Each data point is measured in its own process and saved immediately, so an interrupted run keeps its results.
 
 use std::{env, error::Error, fs, path::Path, process::Command};
 
@@ -10,7 +10,7 @@ use serde_json::json;
 pub use crate::compat::growth::*;
 use crate::idle::{IdleMeasurements, IdleOptions};
 
-/// The dimension to scale.
+/// The quantity that the `growth` benchmark increases from one measurement to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ScalingCurve {
     /// Vary the number of one-member clusters, each idle for ten minutes.

@@ -15,7 +15,7 @@ pub struct DestructiveCall {
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
     pub act: CallEffect,
-    /// The members and volumes that held the data just before the call. `None` if the call affects no cluster.
+    /// The members and volumes that held the data just before the call. Empty for `Disturbs` and `TouchesStranger`.
     pub before: DataPlacement,
 }
 

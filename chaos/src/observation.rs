@@ -54,7 +54,7 @@ pub enum ForbiddenBehavior {
     HalfABackup(String),
     /// A pod that is not a cluster member but is selected by a user-defined Service.
     Stray(String),
-    /// A write to the cluster or its objects that names an EtcdCluster of another namespace. Holds the call's name.
+    /// The name of a call that wrote to the tested cluster on behalf of an EtcdCluster in another namespace.
     WriteForNeighbour(String),
 }
 

@@ -103,7 +103,7 @@ fn is_sole_voter_pvc_terminating(world: &World) -> bool {
     }
 }
 
-/// Returns `world` with fresh caches, a valid spec, no pending proposal and no fault or edit budget.
+/// Returns `world` with fresh caches, a valid spec, pending changes committed, and no more faults or edits allowed.
 fn with_faults_cleared(world: &World) -> World {
     let mut start = World { cache: None, left: RemainingBudget { edits: 0, faults: 0 }, ..*world };
     start.kube.bad = false;

@@ -46,7 +46,7 @@ pub struct PlannerDecision {
     pub replicas: Option<u8>,
     pub files: Option<[File; MAX_MEMBERS]>,
     pub act: Option<ModelAction>,
-    /// If the plan creates the cluster by preparing data directories on the volumes, the number of members to prepare.
+    /// The number of initial members to create data directories for. `None` unless the plan bootstraps the cluster.
     pub seeds: Option<u8>,
     /// The member entries of the resulting status.
     pub records: [MemberStatusEntry; MAX_MEMBERS],

@@ -125,7 +125,7 @@ impl World {
         self.bootstrap_or_drop_leader();
     }
 
-    /// Removes and stops the member at `slot`. Marks its status entry and configuration file as left over.
+    /// Removes and stops the member with ordinal `slot`. Marks its status entry and configuration file as stale.
     fn remove_member(&mut self, slot: usize) {
         if self.members[slot].role == Role::None {
             return;

@@ -40,7 +40,7 @@ use tonic::Code;
 
 use super::world::{ClusterIndex, MEMBERS_PER_CLUSTER, SharedWorld, World};
 
-/// The length of the compression flag and the message length that precede a gRPC message.
+/// The size in bytes of a gRPC frame header: a one-byte compression flag and a four-byte message length.
 const GRPC_PREFIX_LENGTH: usize = 5;
 
 // Field numbers are from etcd's `rpc.proto`. Strings and nested messages have the same encoding as bytes.
@@ -168,7 +168,7 @@ pub(super) async fn serve(world: SharedWorld) -> io::Result<Infallible> {
     }
 }
 
-/// Serves one connection to a mock member. Errors just close it, since the operator reports them in the status.
+/// Serves one connection to a mock member. Errors are not logged, since the operator reports them in the status.
 async fn serve_connection(mut connection: TcpStream, world: SharedWorld) -> Option<()> {
     let address = connection.local_addr().ok()?;
     let IpAddr::V4(ip) = address.ip() else { return None };

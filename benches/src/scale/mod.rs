@@ -27,12 +27,12 @@ use world::{ClusterIndex, SharedWorld};
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The operator counts as idle only after it has made no API write for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
-/// The maximum work queue depth at which the operator counts as idle. Allows for one second's periodic checks.
+/// The operator still counts as idle with this many queued reconciles, because periodic checks keep being queued.
 const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
-/// How long the operator may go without a write while work remains. Longer than its longest backoff.
+/// The run fails if clusters are unready and the operator writes nothing for this long. Exceeds its longest backoff.
 const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
-/// The number of spec edits during the outage. They are spread over a minute, and none waits for the previous one.
+/// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`EDIT_INTERVAL`].
 const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
 /// The step between the indexes of consecutively edited clusters. A prime, to spread the edits across namespaces.
@@ -48,12 +48,12 @@ pub struct ScaleOptions {
     /// The numbers of clusters to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "1000,10000", value_parser = value_parser!(u32).range(10..=100_000))]
     clusters: Vec<u32>,
-    /// How long to measure the operator at rest. It should cover the interval between checks of an idle cluster.
+    /// How many seconds to measure the idle operator. Allow enough time for one periodic check of every cluster.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = value_parser!(u64).range(1..=86_400))]
     rest: u64,
 }
 
-/// Why the benchmark failed. Each message continues "failed to".
+/// Why the benchmark failed. Each message is printed after the words "failed to".
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
     #[error("create a network namespace, which needs unprivileged user namespaces: {0}")]

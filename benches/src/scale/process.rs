@@ -29,8 +29,8 @@ const LOOPBACK_INDEX: u32 = 1;
 const LOG_FILE: &str = "operator.log";
 const LOG_TAIL_LINES: usize = 30;
 
-/// Moves this process into a new network namespace, because etcd's client port is fixed. The process must have only one
-/// thread.
+/// Moves this process into a new network namespace, so that the mock members can listen on etcd's fixed client port
+/// without a conflict. Linux allows this only while the process has a single thread.
 pub(super) fn enter_network_namespace() -> io::Result<()> {
     // Each connection to a hanging member holds a file descriptor in both processes.
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// One version of an object. It is kept serialized, because parsed JSON takes ten times the memory.
 pub(super) struct StoredObject {
-    /// `NAMESPACE/NAME`.
+    /// The object's key in the store, in the form `NAMESPACE/NAME`.
     pub(super) key: String,
     pub(super) version: u64,
     labels: BTreeMap<String, String>,

@@ -151,7 +151,7 @@ fn set_readiness(pod: &mut Value, is_ready: bool) {
     }
 }
 
-/// Makes the members of a tenth of the clusters hang, and their pods unready.
+/// Starts an outage in 10% of the clusters: their etcd members stop responding, and their pods become unready.
 pub(super) fn start_outage(world: &mut World, clusters: u32) {
     world.has_outage = true;
     for key in (0..clusters).map(ClusterIndex).filter(|it| it.is_in_outage()).map(ClusterIndex::key)

@@ -18,7 +18,7 @@ const FIRST_POD_IP: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 0);
 pub(super) struct ClusterIndex(pub(super) u32);
 
 impl ClusterIndex {
-    /// Returns the cluster of an object whose name starts with the cluster's name.
+    /// Parses the cluster's index from the name of one of its Kubernetes objects, such as a pod.
     pub(super) fn from_object_name(name: &str) -> Option<Self> {
         name.strip_prefix("etcd-")?.split('-').next()?.parse().ok().map(Self)
     }
@@ -50,7 +50,7 @@ impl ClusterIndex {
         format!("{namespace}/{name}")
     }
 
-    /// Whether the cluster hangs during the outage. Every namespace has two such clusters.
+    /// Whether this is one of the 10% of clusters (two per namespace) that the benchmark makes unresponsive.
     pub(super) fn is_in_outage(self) -> bool {
         self.0.is_multiple_of(10)
     }
@@ -63,7 +63,7 @@ pub(super) struct World {
     pub(super) store: Store,
     pub(super) etcd: BTreeMap<ClusterIndex, ClusterState>,
     pub(super) has_outage: bool,
-    /// The number of requests by `VERB RESOURCE`. The operator's own metric has no resource label.
+    /// API request counts by `VERB RESOURCE`. Counted here because the operator's own metric has no resource label.
     pub(super) requests: BTreeMap<String, u64>,
     /// When the operator last wrote anything other than its Lease.
     pub(super) last_write: Option<Instant>,

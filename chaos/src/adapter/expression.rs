@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The length limit of a CEL expression. It bounds the parser's recursion, which deepens per bracket and operator.
+/// The maximum length of a CEL expression. The parser is recursive, so this also limits its stack depth.
 const MAX_EXPRESSION_LENGTH: usize = 500;
 
 static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());

@@ -13,8 +13,8 @@ use crate::{
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
-/// How long the operator may still have outdated information after a fault ends. This allows up to 8 s for its watches
-/// to reconnect, plus time for its next poll of etcd, which may have to wait for members that do not respond.
+/// How long the operator may still have outdated information after a fault ends. Its watches take up to 8 s to
+/// reconnect. The rest is for its next poll of etcd, which is slow if some members do not respond.
 const OPERATOR_RECOVERY_PERIOD: Duration = Duration::from_secs(15);
 
 pub struct FaultInjector {

@@ -53,7 +53,7 @@ pub struct FaultDefinition {
     pub words: &'static str,
     /// The fault's former scenario syntax, still accepted. If set, it determines the fault's name and random seed.
     pub older_words: Option<&'static str>,
-    /// A description of the causes of this fault in real clusters.
+    /// The fault's help text, which says what real-world event the fault simulates.
     pub cause: &'static str,
     pub place: FaultLocation,
     /// The probability that a generated scenario enables this kind of fault. Low if it would overshadow other faults.
@@ -262,9 +262,8 @@ impl Fault {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether the fault picks any available member or backup object as its target when it starts. For such a fault,
-    /// finding no target does not fail the run. If the fault was scheduled, it waits for a target. If it had to start
-    /// immediately, it is reported as untested.
+    /// Whether the fault can hit any member or backup object, and picks one when it starts. If none exists, the run
+    /// does not fail. A scheduled fault then waits for a target, and an immediate fault is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)

@@ -70,7 +70,7 @@ fn rewrite_body(call: &OutgoingCall, direction: RewriteDirection, body: &[u8]) -
     Some(json.to_string().into())
 }
 
-/// Disguises a written pod or StatefulSet as the work of an older operator. Removes the disguise on a read.
+/// On a write, alters a pod or StatefulSet as if an older operator had built it. On a read, reverts that change.
 fn rewrite_object(object: &mut Value, direction: RewriteDirection) {
     let step = match direction {
         RewriteDirection::Written => 1,

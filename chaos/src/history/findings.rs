@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use crate::Violation;
 
-/// The invariant name in the violation that [`CheckResults::into_violations`] creates for an undecided check.
+/// The invariant name under which an undecided check is reported. See [`CheckResults::into_violations`].
 const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 
 /// A check that could not decide whether its rule holds. This does not count as a pass.

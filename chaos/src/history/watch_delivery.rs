@@ -16,8 +16,8 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A gap between acknowledged writes counts towards [`WATCH_DELIVERY_TIMEOUT`] only up to this length. A longer gap
-/// suggests an outage, during which the watching client may have had no member to connect to.
+/// A longer gap between acknowledged writes is treated as a cluster outage. The watching client may be unable to
+/// connect during an outage, so the excess time does not count towards [`WATCH_DELIVERY_TIMEOUT`].
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.

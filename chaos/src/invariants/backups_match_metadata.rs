@@ -124,8 +124,9 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, at)
     }
 
-    /// Returns the ID of a cluster that replaced the cluster with ID `of` and may be the source of `revision`. The
-    /// first revision seen in that cluster must be higher than every revision seen in `of`, and at most `revision`.
+    /// Returns the ID of the restored cluster that `revision` may come from, if a restore replaced cluster
+    /// `of`. A restored cluster is recognized by starting above every revision that was seen in cluster
+    /// `of`.
     fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&of)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != of);

@@ -21,7 +21,7 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether `remove-members` has named all of the cluster's original voters since the last member list was seen.
+    /// Whether the user approved removing all external voters, at or after the last observation with a member list.
     was_approved: bool,
 }
 

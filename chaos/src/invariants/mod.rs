@@ -82,7 +82,7 @@ impl GracePeriodTimer {
         (self.since, self.is_reported) = (None, false);
     }
 
-    /// Records that the timed state is still present at `at`. Returns a message, once, when it outlasts `allowed`.
+    /// Notes that the bad state persists at time `at`. Returns a message the first time that `allowed` is exceeded.
     fn report_if_lasted_too_long(&mut self, allowed: Duration, at: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(at);
         let so_far = at.saturating_sub(since);

@@ -1,8 +1,9 @@
 //! Invariant: the operator never changes the scenario's cluster on behalf of an EtcdCluster in another namespace.
 //!
-//! No write to etcd or to an object in the cluster's namespace may name such a neighbour. That covers a `MemberAdd` with
-//! the neighbour's peer URL, which every takeover starts with, and a status message that reveals another tenant. The
-//! check ends once the cluster's `allow-join` annotation names a neighbour, because a join in progress may continue.
+//! Such an EtcdCluster is called a neighbour. No write to etcd or to the tested cluster's namespace may mention one.
+//! This catches a `MemberAdd` with a neighbour's peer URL (the start of a takeover), and a status message that reveals
+//! another tenant. Once the `allow-join` annotation has named a neighbour, the check stays off, because a join may
+//! continue after the annotation is removed.
 //!
 //! Source: Kubernetes documentation, "Multi-tenancy". A shared operator has rights and network access that its tenants
 //! lack, so it must not use them for one namespace against another.

@@ -37,9 +37,9 @@ pub struct QuorumIsKept {
     answered: BTreeMap<u64, Duration>,
     /// For each pod name: the member ID that the pod last answered with, and the container instance that answered.
     instances: BTreeMap<String, (u64, ContainerInstance)>,
-    /// The containers running at the last observation, by pod name and instance, with the time each was first seen.
+    /// When each currently running container was first observed, by pod name and container instance.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
-    /// The pods whose container has never run, by pod name and UID, with the time each pod was first seen.
+    /// For each pod whose container has never run: when the pod was first observed. Keyed by pod name and UID.
     fresh: BTreeMap<(String, String), Duration>,
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
@@ -130,9 +130,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Rechecks each voter change for which no live quorum has been seen yet. Returns a violation if one still has
-    /// none. If a running voter has yet to answer, the verdict waits until [`MEMBERSHIP_CHANGE_TIMEOUT`] after the
-    /// change.
+    /// Returns a violation if an earlier membership change still has no quorum of live voters. A voter that is running
+    /// but has not answered yet is given [`MEMBERSHIP_CHANGE_TIMEOUT`] to answer.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,

@@ -86,7 +86,7 @@ impl StoreHook for EditLogLines {
 
 #[derive(Debug, Default)]
 struct DropFirstLogFile {
-    /// Set once a log file is dropped: its first revision, and whether the next file was renamed to start there.
+    /// The first revision of the dropped log file, and whether a later file has been renamed to hide the gap.
     skipped: Mutex<Option<(String, bool)>>,
 }
 

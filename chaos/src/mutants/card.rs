@@ -18,7 +18,7 @@ pub struct BugScore {
     /// Line count of the smallest scenario that reproduces the bug.
     pub lines: usize,
     pub faults: usize,
-    /// Wall-clock time to find the bug, excluding shrinking.
+    /// Wall-clock time to find the bug, excluding the time spent minimizing the failing scenario.
     pub seconds: f64,
 }
 

@@ -174,7 +174,7 @@ fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value
     members.into_iter().flatten().filter(move |_| is_guest)
 }
 
-/// Planted bug: after joining an external cluster, promotes any healthy learner, ignoring who keeps the majority.
+/// Planted bug: promotes every healthy learner after a join, even if the external members lose their majority.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
     let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;

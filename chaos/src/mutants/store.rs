@@ -53,7 +53,7 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Interceptor that routes the backup agent's store operations through a [`StoreHook`], a new one per opened store.
+/// Wraps each store that the backup agent opens in a new [`StoreHook`], which injects a deliberate bug.
 struct StoreHookInterceptor<O>(fn() -> O);
 
 pub(super) fn with_store_hook<O: StoreHook>(hook: fn() -> O) -> Arc<dyn Interceptor> {

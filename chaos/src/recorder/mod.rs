@@ -202,9 +202,9 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs whose data would be lost if the pods for which `goes` is true were deleted. Terminating pods
-    /// are ignored. Only PVCs already marked for deletion count, unless `all` is true: then all PVCs of those pods
-    /// count.
+    /// Returns the PVCs whose data is lost by deleting the pods that `goes` selects. Normally these are the
+    /// PVCs that are already terminating. Set `all` if every PVC is deleted with its pod. Terminating pods
+    /// are ignored.
     fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();

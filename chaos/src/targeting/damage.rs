@@ -9,6 +9,6 @@ pub enum DamageKind {
     Database,
     /// A member's volume has returned to an earlier state.
     Rollback,
-    /// An older CRD is installed, so the API server drops the fields that it lacks whenever an EtcdCluster is written.
+    /// An older CRD is installed, so the API server prunes the newer fields whenever an EtcdCluster is written.
     Schema,
 }

@@ -16,7 +16,7 @@ pub enum FaultTrigger {
     Every(Span, Option<u32>),
 }
 
-/// A cluster state that a fault can wait for before it fires. Detecting it needs no history of earlier states.
+/// A cluster state that can trigger a fault. Each state can be recognized from a single observation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AwaitedClusterState {
     /// The membership has a learner.

@@ -34,9 +34,8 @@ const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// Returns the time between two requests of each client that competes for the shared keys, or `None` if `rates.puts` is
-/// 0. To limit the load, these clients together send half of `rates.puts` requests per period `rates.per`. The interval
-/// is never shorter than that period.
+/// Returns how long each shared-key client waits between requests, or `None` if `rates.puts` is 0. To limit the load,
+/// these clients together send at half the configured write rate, and each at most once per `rates.per`.
 pub(super) fn shared_key_request_interval(rates: TrafficRates) -> Option<Duration> {
     Some((rates.per * 2 * SHARED_KEY_CLIENT_COUNT).checked_div(rates.puts)?.max(rates.per))
 }

@@ -46,9 +46,9 @@ pub trait Connector: Send + Sync {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrafficRates {
-    /// Writes per `per` interval, summed over all writers.
+    /// The total number of writes that the clients send in each [`Self::per`] interval.
     pub puts: u32,
-    /// Reads per `per` interval, summed over all readers.
+    /// The total number of reads that the clients send in each [`Self::per`] interval.
     pub reads: u32,
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,

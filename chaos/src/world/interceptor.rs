@@ -41,7 +41,7 @@ struct InterceptorState {
     kills: Vec<ScheduledOperatorKill>,
     /// The stale API server that cache reads are redirected to, if any.
     reads: Option<String>,
-    /// Counts the calls offered to fault rules. Its parity lets a rule affect only every second call.
+    /// The number of calls checked against the fault rules. Used to let a fault affect only every second call.
     candidates: u64,
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
@@ -70,8 +70,8 @@ impl Default for OperatorInterceptor {
 }
 
 impl OperatorInterceptor {
-    /// Returns the forbidden requests seen so far: write storms, deletions without a UID precondition, and writes on
-    /// behalf of a neighbour.
+    /// Returns the forbidden requests seen so far: writes in a hot loop, deletions without a UID precondition, and
+    /// writes on behalf of an EtcdCluster in another namespace.
     #[must_use]
     pub fn forbidden_requests(&self) -> Vec<ForbiddenBehavior> {
         self.state.lock().forbidden_acts.clone()

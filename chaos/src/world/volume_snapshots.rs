@@ -14,10 +14,9 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// When a volume has more snapshots than this, every second one is dropped.
 const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 
-/// The fewest voters with which the test takes a volume snapshot, to roll a member back to later. With one voter, the
-/// rolled-back member would find itself the only voter in its log. It would elect itself and serve stale data before
-/// any operator could act. With two voters the same can happen, because the log entry that added the second voter may
-/// not be on disk yet.
+/// Volumes are snapshotted for the rollback fault only while the cluster has at least this many voters. A member that
+/// is rolled back to a one-voter snapshot would elect itself and serve stale data before any operator could act. A
+/// two-voter snapshot is unsafe too, because the log entry that added the second voter may not be on disk yet.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// The snapshots of each PersistentVolume, by volume name and oldest first. Clones share the same snapshots.

@@ -87,7 +87,7 @@ impl<'a> UsedValuesAndLeases<'a> {
         uses
     }
 
-    /// Whether `request` could explain another response, although its outcome is unknown and no client read its value.
+    /// Whether the unanswered `request` may have affected another response, given that no client read its value.
     fn may_have_affected_a_response(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

@@ -15,7 +15,7 @@ use crate::history::Operation;
 
 pub(super) enum SearchOutcome<'a> {
     Linearizable,
-    /// The history is not linearizable. The order that got furthest could not place this operation.
+    /// The history is not linearizable. Holds the operation at which the search's best attempt got stuck.
     StuckAt(&'a Operation),
     OutOfBudget,
 }
@@ -75,8 +75,8 @@ impl<'a> SearchNode<'a> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Adds to `ready` the operations that may be linearized next. An operation qualifies if it began no later than the
-    /// earliest deadline in `ready`.
+    /// Adds to `ready` the operations that may be linearized next. An operation must wait if it began after the
+    /// deadline of one in `ready`, because that one has to come first.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.admitted) {
             let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
