@@ -35,10 +35,10 @@ pub(crate) fn cpu_time_of(process: &str) -> io::Result<Duration> {
     Ok(PROC_CLOCK_TICK * ticks.sum::<u32>())
 }
 
-/// Returns a memory figure of `process` in MiB. `line` names the figure in `/proc/<process>/status`, such as `VmRSS`.
+/// Returns a memory figure of `process` in MiB. `field` names the figure in `/proc/<process>/status`, such as `VmRSS`.
 #[must_use]
-pub fn memory_mib(process: &str, line: &str) -> Option<f64> {
-    memory_kib(process, line).map(|kib| kib as f64 / 1024.0)
+pub fn memory_mib(process: &str, field: &str) -> Option<f64> {
+    memory_kib(process, field).map(|kib| kib as f64 / 1024.0)
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ impl ScalingCurve {
         }
     }
 
-    fn benchmarks_along_curve(self) -> Vec<(f64, IdleOptions)> {
+    fn data_points(self) -> Vec<(f64, IdleOptions)> {
         let base =
             IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
         let by_clusters = |clusters: usize| {
@@ -60,7 +60,7 @@ pub fn report(only: &[ScalingCurve], folder: &Path) -> Result<(), Box<dyn Error>
     for curve in chosen.filter(|curve| only.is_empty() || only.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));
-        for (x, idle) in curve.benchmarks_along_curve() {
+        for (x, idle) in curve.data_points() {
             let measured = measure_in_subprocess(idle)?;
             println!("{}", table_row(x, idle, &measured));
             points.push(json!({"idle": idle, "took": measured}));
@@ -132,12 +132,12 @@ fn table_row(x: f64, idle: IdleOptions, measured: &IdleMeasurements) -> String {
     )
 }
 
-/// Returns the nearest-rank quantile `part` (0 to 1) of the sorted slice `ordered`, or NaN if the slice is empty.
+/// Returns the nearest-rank quantile `fraction` (0 to 1) of `sorted`, or NaN if the slice is empty.
 #[must_use]
-pub fn quantile(ordered: &[f64], part: f64) -> f64 {
-    let last = ordered.len().saturating_sub(1);
-    let index = (ordered.len() as f64 * part).ceil() as usize;
-    let found = ordered.get(index.saturating_sub(1).min(last));
+pub fn quantile(sorted: &[f64], fraction: f64) -> f64 {
+    let last = sorted.len().saturating_sub(1);
+    let index = (sorted.len() as f64 * fraction).ceil() as usize;
+    let found = sorted.get(index.saturating_sub(1).min(last));
     found.copied().unwrap_or(f64::NAN)
 }
 

@@ -84,8 +84,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn print_json(took: &impl Serialize) -> Result<(), Box<dyn std::error::Error>> {
-    println!("{}", serde_json::to_string(took)?);
+fn print_json(measurements: &impl Serialize) -> Result<(), Box<dyn std::error::Error>> {
+    println!("{}", serde_json::to_string(measurements)?);
     Ok(())
 }
 

@@ -9,30 +9,30 @@ use std::{collections::BTreeMap, time::Duration};
 /// The API request rate allowed for an idle operator. Leaves room for renewing watches.
 const MAX_IDLE_REQUESTS_PER_MINUTE: u64 = 60;
 
-/// Checks that the operator stayed within its request limits during an idle period of length `during`. `kubernetes`
+/// Checks that the operator stayed within its request limits during an idle period of length `period`. `request_counts`
 /// holds the number of API requests of each kind, with keys such as `GET pods`.
 ///
 /// # Errors
 /// Describes the limit that was exceeded.
 pub fn check_idle_requests(
-    kubernetes: &BTreeMap<String, u64>,
-    during: Duration,
+    request_counts: &BTreeMap<String, u64>,
+    period: Duration,
 ) -> Result<(), String> {
     let writes = |call: &str| {
         let (verb, resource) = call.split_once(' ').unwrap_or_default();
         // Leader election has to renew its Lease continuously.
         !matches!(verb, "GET" | "WATCH") && resource != "leases"
     };
-    let written = kubernetes.iter().filter(|(call, _)| writes(call));
+    let written = request_counts.iter().filter(|(call, _)| writes(call));
     let written: Vec<String> = written.map(|(call, count)| format!("{count} × {call}")).collect();
     if !written.is_empty() {
         return Err(format!("the operator should be idle, but sent {}", written.join(", ")));
     }
-    let counted = kubernetes.iter().filter(|(call, _)| !call.ends_with(" leases"));
+    let counted = request_counts.iter().filter(|(call, _)| !call.ends_with(" leases"));
     let requests: u64 = counted.map(|(_, count)| count).sum();
-    let minutes = during.as_secs().div_ceil(60).max(1);
+    let minutes = period.as_secs().div_ceil(60).max(1);
     if requests > MAX_IDLE_REQUESTS_PER_MINUTE * minutes {
-        let seconds = during.as_secs();
+        let seconds = period.as_secs();
         return Err(format!(
             "the operator should be idle, but made {requests} API requests in {seconds} s"
         ));

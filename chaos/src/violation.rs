@@ -8,7 +8,7 @@ use serde::Serialize;
 pub struct Violation {
     pub invariant: &'static str,
     /// When the violation was detected, relative to the start of the run.
-    #[serde(rename = "at_ms", serialize_with = "millis")]
+    #[serde(rename = "at_ms", serialize_with = "serialize_as_millis")]
     pub at: Duration,
     /// A description of the observed facts that violate the invariant.
     pub evidence: String,
@@ -21,6 +21,6 @@ impl fmt::Display for Violation {
     }
 }
 
-fn millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_as_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_u128(at.as_millis())
 }

@@ -115,7 +115,7 @@ fn with_faults_cleared(world: &World) -> World {
 
 fn next_step(
     world: &World,
-    schedule: StepPriority,
+    priority: StepPriority,
     decisions: &mut DecisionCache<'_>,
 ) -> Option<(Step, StepResult)> {
     use TimeSinceChange::{Old, Settled};
@@ -123,7 +123,7 @@ fn next_step(
         let pass = ReconcilePass::fault_free(age);
         Some((Step::Pass(pass), run_reconcile_pass(world, pass, decisions)?))
     };
-    let next_enabled = match schedule {
+    let next_enabled = match priority {
         StepPriority::World => next_environment_step(world).or_else(|| reconcile(Settled)),
         StepPriority::Operator => reconcile(Settled).or_else(|| next_environment_step(world)),
     };

@@ -16,14 +16,14 @@ impl fmt::Display for World {
             write!(f, ", leader {leader}")?;
         }
         for slot in ordinals() {
-            self.fmt_ordinal(f, slot)?;
+            self.write_member_state(f, slot)?;
         }
         Ok(())
     }
 }
 
 impl World {
-    fn fmt_ordinal(&self, f: &mut fmt::Formatter<'_>, slot: usize) -> fmt::Result {
+    fn write_member_state(&self, f: &mut fmt::Formatter<'_>, slot: usize) -> fmt::Result {
         let (member, seen) = (&self.members[slot], &self.kube.slots[slot]);
         let labels = [
             match member.role {

@@ -136,9 +136,9 @@ impl World {
             self.pending = None;
         }
         self.mark_container_crashed(slot);
-        mark_entry_and_file_stale(&mut self.kube.slots[slot]);
+        mark_status_and_config_stale(&mut self.kube.slots[slot]);
         if let Some(cache) = &mut self.cache {
-            mark_entry_and_file_stale(&mut cache.kube.slots[slot]);
+            mark_status_and_config_stale(&mut cache.kube.slots[slot]);
         }
     }
 
@@ -248,7 +248,7 @@ impl MemberState {
     }
 }
 
-fn mark_entry_and_file_stale(seen: &mut OrdinalObjects) {
+fn mark_status_and_config_stale(seen: &mut OrdinalObjects) {
     if seen.record.member_ref == RecordedMember::Present {
         seen.record.member_ref = RecordedMember::Earlier;
         seen.record.volume = Volume::None;

@@ -15,19 +15,19 @@ impl FingerprintSet {
         Self { buckets: vec![EMPTY_BUCKET; 1 << 12], len: 0 }
     }
 
-    pub fn contains(&self, print: u64) -> bool {
-        let print = print.max(1);
-        self.buckets[self.find_bucket(print)] == print
+    pub fn contains(&self, fingerprint: u64) -> bool {
+        let fingerprint = fingerprint.max(1);
+        self.buckets[self.find_bucket(fingerprint)] == fingerprint
     }
 
     /// Adds a fingerprint. Returns `false` if it was already present.
-    pub fn insert(&mut self, print: u64) -> bool {
-        let print = print.max(1);
-        let index = self.find_bucket(print);
-        if self.buckets[index] == print {
+    pub fn insert(&mut self, fingerprint: u64) -> bool {
+        let fingerprint = fingerprint.max(1);
+        let index = self.find_bucket(fingerprint);
+        if self.buckets[index] == fingerprint {
             return false;
         }
-        self.buckets[index] = print;
+        self.buckets[index] = fingerprint;
         self.len += 1;
         if self.len * 8 > self.buckets.len() * 5 {
             self.grow();
@@ -36,10 +36,10 @@ impl FingerprintSet {
     }
 
     /// Returns the index of the bucket that holds the fingerprint, or where it would be inserted.
-    fn find_bucket(&self, print: u64) -> usize {
+    fn find_bucket(&self, fingerprint: u64) -> usize {
         let mask = self.buckets.len() - 1;
-        let mut index = print as usize & mask;
-        while self.buckets[index] != EMPTY_BUCKET && self.buckets[index] != print {
+        let mut index = fingerprint as usize & mask;
+        while self.buckets[index] != EMPTY_BUCKET && self.buckets[index] != fingerprint {
             index = (index + 1) & mask;
         }
         index

@@ -36,7 +36,7 @@ const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
 const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
 /// The step between the indexes of consecutively edited clusters. A prime, to spread the edits across namespaces.
-const EDIT_STRIDE: usize = 7919;
+const EDITED_CLUSTER_INDEX_STEP: usize = 7919;
 const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
 
 /// The flags of `report scale`.
@@ -114,8 +114,8 @@ struct BenchmarkRun {
 
 impl BenchmarkRun {
     async fn measure(&mut self, rest: Duration) -> Result<(), ScaleError> {
-        self.wait_until_at_rest().await?;
-        self.measure_rest(rest).await?;
+        self.wait_until_idle().await?;
+        self.measure_idle_cost(rest).await?;
         self.measure_edits_during_outage().await
     }
 
@@ -129,7 +129,7 @@ impl BenchmarkRun {
         (clusters == all && users == all_users, summary)
     }
 
-    async fn wait_until_at_rest(&mut self) -> Result<(), ScaleError> {
+    async fn wait_until_idle(&mut self) -> Result<(), ScaleError> {
         let start = Instant::now();
         let limit = STALL_TIMEOUT + SETTLE_TIMEOUT_PER_CLUSTER * self.clusters;
         loop {
@@ -154,7 +154,7 @@ impl BenchmarkRun {
         }
     }
 
-    async fn measure_rest(&mut self, rest: Duration) -> Result<(), ScaleError> {
+    async fn measure_idle_cost(&mut self, rest: Duration) -> Result<(), ScaleError> {
         eprintln!("measuring the idle operator for {rest:?}");
         let requests_before = self.operator.fetch_metric_sum(REQUESTS_METRIC).await?;
         self.world.lock().requests.clear();
@@ -189,7 +189,7 @@ impl BenchmarkRun {
         let mut ticks = interval(EDIT_INTERVAL);
         for edit in 0..EDIT_COUNT {
             ticks.tick().await;
-            self.world.lock().edit_spec(healthy[edit * EDIT_STRIDE % healthy.len()]);
+            self.world.lock().edit_spec(healthy[edit * EDITED_CLUSTER_INDEX_STEP % healthy.len()]);
         }
         let deadline = Instant::now() + STALL_TIMEOUT;
         loop {

@@ -82,11 +82,11 @@ impl OperatorProcess {
         cpu_time_of(&self.child.0.id().to_string())
     }
 
-    /// Returns the operator's memory use in MiB. `line` is a `/proc/PID/status` field: `VmRSS:` or `VmHWM:` (peak).
-    pub(super) fn memory_mib(&self, line: &str) -> io::Result<f64> {
-        let mib = memory_mib(&self.child.0.id().to_string(), line);
+    /// Returns the operator's memory use in MiB. `field` is a `/proc/PID/status` field: `VmRSS:` or `VmHWM:` (peak).
+    pub(super) fn memory_mib(&self, field: &str) -> io::Result<f64> {
+        let mib = memory_mib(&self.child.0.id().to_string(), field);
         mib.ok_or_else(|| {
-            io::Error::other(format!("/proc/PID/status of the operator has no `{line}` line"))
+            io::Error::other(format!("/proc/PID/status of the operator has no `{field}` line"))
         })
     }
 

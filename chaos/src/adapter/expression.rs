@@ -66,11 +66,11 @@ impl Expression {
     }
 
     pub fn eval_bool(&self, object: &Value) -> Option<bool> {
-        self.eval_bool_with(&[("object", object)])
+        self.eval_bool_with_variables(&[("object", object)])
     }
 
     pub fn selects_pod(&self, pod: &Value, name: &str) -> bool {
-        self.eval_bool_with(&[("pod", pod), ("name", &name.into())]) == Some(true)
+        self.eval_bool_with_variables(&[("pod", pod), ("name", &name.into())]) == Some(true)
     }
 
     pub fn evaluation_summary(&self) -> EvaluationSummary {
@@ -81,7 +81,7 @@ impl Expression {
         self.program.references().has_variable(variable)
     }
 
-    fn eval_bool_with(&self, variables: &[(&str, &Value)]) -> Option<bool> {
+    fn eval_bool_with_variables(&self, variables: &[(&str, &Value)]) -> Option<bool> {
         let truth = |value: &Cel| if let Cel::Bool(it) = value { Some(*it) } else { None };
         self.evaluate(variables, "true or false", truth)
     }
@@ -90,7 +90,7 @@ impl Expression {
         &self,
         variables: &[(&str, &Value)],
         expected: &str,
-        take: impl Fn(&Cel) -> Option<T>,
+        convert: impl Fn(&Cel) -> Option<T>,
     ) -> Option<T> {
         let mut context = CEL_CONTEXT.new_inner_scope();
         for (name, value) in variables {
@@ -98,7 +98,7 @@ impl Expression {
         }
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value =
-            value.and_then(|it| take(&it).ok_or_else(|| format!("the result {it:?} is not {expected}")));
+            value.and_then(|it| convert(&it).ok_or_else(|| format!("the result {it:?} is not {expected}")));
         let mut summary = self.summary.lock();
         summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());
         summary.last = Some(value.as_ref().map(T::to_string).map_err(String::clone));

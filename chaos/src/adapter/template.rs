@@ -29,12 +29,12 @@ fn substitute_placeholders(template: &mut Value, values: &[(&str, Value)]) {
     match template {
         Value::Array(items) => items.iter_mut().for_each(substitute),
         Value::Object(fields) => fields.values_mut().for_each(substitute),
-        Value::String(text) => *template = fill_string(text, values),
+        Value::String(text) => *template = substitute_in_string(text, values),
         _ => {}
     }
 }
 
-fn fill_string(text: &str, values: &[(&str, Value)]) -> Value {
+fn substitute_in_string(text: &str, values: &[(&str, Value)]) -> Value {
     let mut filled = text.to_owned();
     for (name, value) in values {
         let placeholder = format!("${{{name}}}");

@@ -133,7 +133,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "stall the watches for <duration>",
         older_words: Some("silence the watches for <duration>"),
         cause: "simulates a lagging watch cache: the operator misses intermediate states",
-        begin: |it| ready_future(silence_watches(it)),
+        begin: |it| ready_future(pause_operator_watches(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     // Halfway through, the operator restarts and reads the state from when the fault began. Its writes still go to the
@@ -189,7 +189,7 @@ fn intercept_calls_during_fault(
     Ok(())
 }
 
-fn silence_watches(it: &ActiveFault) -> WorldResult {
+fn pause_operator_watches(it: &ActiveFault) -> WorldResult {
     let interceptor = Arc::clone(it.interceptor()?);
     interceptor.set_watches_paused(true);
     it.add_undo(move || interceptor.set_watches_paused(false));

@@ -21,7 +21,7 @@ pub struct FaultInjector {
     world: Arc<dyn World>,
     namespace: String,
     /// The active faults that still have to be undone, oldest first.
-    open: Mutex<Vec<(Fault, Arc<ActiveFault>)>>,
+    active_faults: Mutex<Vec<(Fault, Arc<ActiveFault>)>>,
     /// The operator's caches may be stale until this time, because a fault that impaired it ended recently.
     stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
@@ -32,8 +32,8 @@ impl FaultInjector {
     #[must_use]
     pub fn new(world: Arc<dyn World>, namespace: &str) -> Arc<Self> {
         let namespace = namespace.to_owned();
-        let (open, stale_until, counts) = Default::default();
-        Arc::new(Self { world, namespace, open, stale_until, counts })
+        let (active_faults, stale_until, counts) = Default::default();
+        Arc::new(Self { world, namespace, active_faults, stale_until, counts })
     }
 
     fn next_fault_seed(&self, fault: &Fault) -> Seed {
@@ -60,11 +60,11 @@ impl FaultInjector {
         active.delay = fault.delay.duration();
         active.seed = self.next_fault_seed(&fault);
         let active = Arc::new(active);
-        self.open.lock().push((fault, Arc::clone(&active)));
+        self.active_faults.lock().push((fault, Arc::clone(&active)));
         let result = (fault.definition.begin)(&active).await;
         let is_unsupported = matches!(result, Err(WorldOperationError::CannotDo { .. }));
         if is_unsupported || !active.has_undo_steps() {
-            self.open.lock().retain(|(_, it)| !Arc::ptr_eq(it, &active));
+            self.active_faults.lock().retain(|(_, it)| !Arc::ptr_eq(it, &active));
         } else if fault.definition.place == FaultLocation::ApiServer
             && !self.world.patience().is_zero()
         {
@@ -87,14 +87,14 @@ impl FaultInjector {
         let expected = victim.cloned().unwrap_or_default();
         let is_it =
             |(it, active): &mut (Fault, Arc<ActiveFault>)| it == fault && active.victim == expected;
-        let ended: Vec<_> = self.open.lock().extract_if(.., is_it).collect();
+        let ended: Vec<_> = self.active_faults.lock().extract_if(.., is_it).collect();
         for (fault, active) in ended {
             self.record_in_trace(format!("over: {fault:#}"));
             if fault.impairs_operator() {
                 *self.stale_until.lock() = self.world.clock().elapsed() + OPERATOR_RECOVERY_PERIOD;
             }
             if let Err(why) = active.undo().await {
-                self.open.lock().push((fault, active));
+                self.active_faults.lock().push((fault, active));
                 return Err(why);
             }
         }
@@ -103,9 +103,9 @@ impl FaultInjector {
 
     /// Undoes all active faults, newest first, and returns a message for each one that could not be undone.
     pub async fn undo_all_faults(&self) -> Vec<String> {
-        let open = std::mem::take(&mut *self.open.lock());
+        let active_faults = std::mem::take(&mut *self.active_faults.lock());
         let mut failed = Vec::new();
-        for (fault, active) in open.into_iter().rev() {
+        for (fault, active) in active_faults.into_iter().rev() {
             if let Err(why) = active.undo().await {
                 failed.push(format!("failed to undo `{fault}`: {why}"));
             }
@@ -116,7 +116,7 @@ impl FaultInjector {
     /// Whether the operator is down, is impaired by a fault, or may still have stale caches after a recent fault.
     #[must_use]
     pub fn is_operator_impaired(&self) -> bool {
-        let is_impaired = self.open.lock().iter().any(|(fault, _)| fault.impairs_operator());
+        let is_impaired = self.active_faults.lock().iter().any(|(fault, _)| fault.impairs_operator());
         is_impaired
             || self.world.lacks_its_operator()
             || self.world.clock().elapsed() < *self.stale_until.lock()

@@ -123,8 +123,8 @@ impl FaultDefinition {
         self.older_words.unwrap_or(self.words)
     }
 
-    fn has_placeholder(&self, slot: &str) -> bool {
-        self.words.contains(slot)
+    fn has_placeholder(&self, placeholder: &str) -> bool {
+        self.words.contains(placeholder)
     }
 }
 
@@ -270,11 +270,11 @@ impl Fault {
             || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
-    /// Derives the random seed for the `nth` injection of this kind of fault from the run's seed `run`. The seed does
+    /// Derives the random seed for the `nth` injection of this kind of fault from `run_seed`. The seed does
     /// not depend on time or on other kinds of fault. So when steps are removed to minimize a failing scenario, the
     /// fault usually still makes the same random choices.
-    pub fn derive_seed(&self, run: Seed, nth: u64) -> Seed {
-        run.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
+    pub fn derive_seed(&self, run_seed: Seed, nth: u64) -> Seed {
+        run_seed.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
     }
 
     /// Whether the fault keeps the operator from working normally while it lasts.

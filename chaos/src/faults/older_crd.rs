@@ -172,7 +172,7 @@ async fn restore_pruned_fields(
 ) -> WorldResult {
     for cluster in list_clusters(kube, namespace).await? {
         let earlier = before.iter().find(|it| it.uid() == cluster.uid());
-        let patch = earlier.and_then(|it| lost_fields_patch(&it.data, &cluster.data, revision));
+        let patch = earlier.and_then(|it| pruned_fields_patch(&it.data, &cluster.data, revision));
         let Some(patch) = patch.map(Patch::Merge) else { continue };
         let (name, params) = (cluster.name_any(), PatchParams::default());
         let patched = cluster_api(kube, namespace).patch(&name, &params, &patch).await;
@@ -183,14 +183,14 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// Returns a merge patch for `now` that restores the spec fields pruned by CRD `revision` to their values in `before`.
-fn lost_fields_patch(before: &Value, now: &Value, revision: u32) -> Option<Value> {
+/// Returns a merge patch for `current` that restores the spec fields pruned by CRD `revision` from `before`.
+fn pruned_fields_patch(before: &Value, current: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {
         let pointer = format!("/{}", field.replace('.', "/"));
         // A missing parent is restored as a whole if it was pruned. Otherwise the user removed it.
-        let has_parent = pointer.rsplit_once('/').is_some_and(|(it, _)| now.pointer(it).is_some());
-        if has_parent && let (Some(value), None) = (before.pointer(&pointer), now.pointer(&pointer))
+        let has_parent = pointer.rsplit_once('/').is_some_and(|(it, _)| current.pointer(it).is_some());
+        if has_parent && let (Some(value), None) = (before.pointer(&pointer), current.pointer(&pointer))
         {
             json_path::set(&mut patch, field, value.clone());
         }
@@ -243,10 +243,10 @@ mod tests {
     fn a_nested_field_is_pruned_and_is_restored_only_into_its_parent() {
         let before = json!({"spec": {"tls": {"issuerRef": {"name": "a"}}}});
         let now = json!({"spec": {"tls": {}}});
-        assert_eq!(lost_fields_patch(&before, &now, 8), Some(before.clone()));
-        assert_eq!(lost_fields_patch(&before, &now, 10), None);
-        assert_eq!(lost_fields_patch(&before, &json!({"spec": {}}), 8), None);
-        assert_eq!(lost_fields_patch(&before, &json!({"spec": {}}), 7), Some(before));
+        assert_eq!(pruned_fields_patch(&before, &now, 8), Some(before.clone()));
+        assert_eq!(pruned_fields_patch(&before, &now, 10), None);
+        assert_eq!(pruned_fields_patch(&before, &json!({"spec": {}}), 8), None);
+        assert_eq!(pruned_fields_patch(&before, &json!({"spec": {}}), 7), Some(before));
     }
 
     #[test]
@@ -254,8 +254,8 @@ mod tests {
         let before = json!({"spec": {"size": 3, "tls": {}, "options": {"flags": {"a": "b"}}}});
         let now = json!({"spec": {"options": {}}});
         let flags = json!({"spec": {"options": {"flags": {"a": "b"}}}});
-        assert_eq!(lost_fields_patch(&before, &now, 13), Some(flags));
-        assert_eq!(lost_fields_patch(&before, &now, 15), None);
-        assert_eq!(lost_fields_patch(&before, &before, 4), None);
+        assert_eq!(pruned_fields_patch(&before, &now, 13), Some(flags));
+        assert_eq!(pruned_fields_patch(&before, &now, 15), None);
+        assert_eq!(pruned_fields_patch(&before, &before, 4), None);
     }
 }

@@ -12,11 +12,11 @@ use simulator::world::{
     CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
 };
 
-const GRACE_PERIOD_POINTER: &str = "/spec/template/spec/terminationGracePeriodSeconds";
+const GRACE_PERIOD_JSON_POINTER: &str = "/spec/template/spec/terminationGracePeriodSeconds";
 const TEMPLATE_HASH_JSON_POINTER: &str =
     "/spec/template/metadata/annotations/etcd.etcd.io~1template-hash";
-const POD_HASH_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
-const TEMPLATE_VERSION_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
+const POD_HASH_JSON_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1template-hash";
+const TEMPLATE_VERSION_JSON_POINTER: &str = "/metadata/annotations/etcd.etcd.io~1rendering";
 
 pub(super) struct OlderOperatorInterceptor;
 
@@ -76,16 +76,16 @@ fn rewrite_object(object: &mut Value, direction: RewriteDirection) {
         RewriteDirection::Written => 1,
         RewriteDirection::Read => -1,
     };
-    if let Some(grace) = object.pointer_mut(GRACE_PERIOD_POINTER) {
+    if let Some(grace) = object.pointer_mut(GRACE_PERIOD_JSON_POINTER) {
         *grace = json!(grace.as_i64().unwrap_or_default() + step);
     }
-    for place in [TEMPLATE_HASH_JSON_POINTER, POD_HASH_POINTER] {
+    for place in [TEMPLATE_HASH_JSON_POINTER, POD_HASH_JSON_POINTER] {
         if let Some(hash) = object.pointer_mut(place) {
             let known = hash.as_str().unwrap_or_default();
             *hash = json!(known.chars().rev().collect::<String>());
         }
     }
-    if let Some(rendering) = object.pointer_mut(TEMPLATE_VERSION_POINTER) {
+    if let Some(rendering) = object.pointer_mut(TEMPLATE_VERSION_JSON_POINTER) {
         let known = rendering.as_str().and_then(|it| it.parse::<i64>().ok());
         *rendering = json!((known.unwrap_or_default() - step).to_string());
     }

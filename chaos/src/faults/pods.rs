@@ -137,8 +137,8 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
     }
 }
 
-async fn damage_disks_and_kill(it: &ActiveFault, how: fn(&Disk)) -> WorldResult {
-    it.pods()?.disks_of_pod(&it.victim).iter().for_each(how);
+async fn damage_disks_and_kill(it: &ActiveFault, damage: fn(&Disk)) -> WorldResult {
+    it.pods()?.disks_of_pod(&it.victim).iter().for_each(damage);
     it.world.kill(it).await
 }
 

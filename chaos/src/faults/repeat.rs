@@ -12,10 +12,10 @@ use crate::world::{ActiveFault, WorldResult};
 
 pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs `once` every [`REPEAT_INTERVAL`] until the fault ends, in a background task on the simulated user's machine.
+/// Runs `action` every [`REPEAT_INTERVAL`] until the fault ends, in a background task on the simulated user's machine.
 pub(super) fn repeat_during_fault<F>(
     it: &ActiveFault,
-    once: impl Fn() -> F + Send + Sync + 'static,
+    action: impl Fn() -> F + Send + Sync + 'static,
 ) -> WorldResult
 where
     F: Future<Output = ()> + Send + 'static,
@@ -25,7 +25,7 @@ where
     it.add_undo(move || over.store(true, Relaxed));
     it.world.spawn(Box::pin(async move {
         while !is_over.load(Relaxed) {
-            once().await;
+            action().await;
             tokio::time::sleep(REPEAT_INTERVAL).await;
         }
     }));

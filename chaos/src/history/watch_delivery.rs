@@ -25,7 +25,7 @@ const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 #[must_use]
 pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
     let mut findings = CheckResults::default();
-    match last_due_write(history, now) {
+    match last_write_due_for_delivery(history, now) {
         None => {}
         Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
             invariant: RULE_NAME,
@@ -42,7 +42,7 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
 
 /// Returns the newest write that the watching client must have received by `now`. The client is given
 /// [`WATCH_DELIVERY_TIMEOUT`] after etcd acknowledges a write. Only time in which the cluster serves clients counts.
-fn last_due_write(history: &History, now: Duration) -> Option<&RecordedPut> {
+fn last_write_due_for_delivery(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
         served += later.saturating_sub(put.ended).min(MAX_COUNTED_WRITE_GAP);

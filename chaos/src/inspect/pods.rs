@@ -27,14 +27,14 @@ pub async fn list_member_pods(
     Ok(select_member_pods(cluster, &found.items, &claims.items, adapter))
 }
 
-/// Selects the pods of `cluster` from `found`, sorted by ordinal and then by creation time.
+/// Selects the pods of `cluster` from `all_pods`, sorted by ordinal and then by creation time.
 pub fn select_member_pods(
     cluster: &str,
-    found: &[core::Pod],
+    all_pods: &[core::Pod],
     claims: &[core::PersistentVolumeClaim],
     adapter: Option<&Adapter>,
 ) -> Vec<PodWithAddress> {
-    let members = found.iter().filter(|pod| match adapter {
+    let members = all_pods.iter().filter(|pod| match adapter {
         Some(it) => it.pods.selects_pod(&serde_json::to_value(pod).unwrap_or_default(), cluster),
         None => {
             let name = pod.metadata.name.as_deref().unwrap_or_default();

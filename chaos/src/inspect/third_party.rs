@@ -9,20 +9,20 @@ use crate::{
 };
 
 /// Reads `object`, the custom resource of a third-party operator, by evaluating the expressions in `adapter`. The
-/// metadata, phase and conditions are taken from `usual`, which is `object` parsed as if it were an EtcdCluster.
+/// metadata, phase and conditions are taken from `base`, which is `object` parsed as if it were an EtcdCluster.
 pub(super) fn parse_with_adapter(
     adapter: &Adapter,
     object: &DynamicObject,
-    mut usual: ObservedCluster,
+    mut base: ObservedCluster,
 ) -> ObservedCluster {
     let (read, object) = (&adapter.read, serde_json::to_value(object).unwrap_or_default());
     let count =
         |it: &Expression| it.eval_int(&object).and_then(|it| u32::try_from(it).ok()).unwrap_or(0);
     let text = |it: &Option<Expression>| it.as_ref()?.eval_string(&object);
     let kind = "Available".to_owned();
-    let reported = usual.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
+    let reported = base.conditions.extract_if(.., |it| it.kind == kind).last().unwrap_or_default();
     if let Some(holds) = read.available.as_ref().and_then(|it| it.eval_bool(&object)) {
-        usual.conditions.insert(0, Condition { kind, holds: Some(holds), ..reported });
+        base.conditions.insert(0, Condition { kind, holds: Some(holds), ..reported });
     }
     let version = read.version.eval_string(&object).unwrap_or_default();
     let generation = read.generation.as_ref();
@@ -33,9 +33,9 @@ pub(super) fn parse_with_adapter(
         memory_limit: text(&read.memory),
         volume_size: text(&read.volume),
         storage_class: None,
-        observed_generation: generation.map_or(Some(usual.generation), |it| it.eval_int(&object)),
+        observed_generation: generation.map_or(Some(base.generation), |it| it.eval_int(&object)),
         drilled: None,
         awaits_approval: false,
-        ..usual
+        ..base
     }
 }

@@ -125,11 +125,11 @@ impl BackupsMatchMetadata {
     }
 
     /// Returns the ID of the restored cluster that `revision` may come from, if a restore replaced cluster
-    /// `of`. A restored cluster is recognized by starting above every revision that was seen in cluster
-    /// `of`.
-    fn find_replacing_cluster(&self, of: u64, revision: i64) -> Option<u64> {
-        let (_, highest) = self.clusters.get(&of)?;
-        let others = self.clusters.iter().filter(|(id, _)| **id != of);
+    /// `old_id`. A restored cluster is recognized by starting above every revision that was seen in cluster
+    /// `old_id`.
+    fn find_replacing_cluster(&self, old_id: u64, revision: i64) -> Option<u64> {
+        let (_, highest) = self.clusters.get(&old_id)?;
+        let others = self.clusters.iter().filter(|(id, _)| **id != old_id);
         let mut later = others.filter(|(_, (first, _))| first > highest && *first <= revision);
         later.next().map(|(id, _)| *id)
     }

@@ -40,7 +40,7 @@ pub struct QuorumIsKept {
     /// When each currently running container was first observed, by pod name and container instance.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
     /// For each pod whose container has never run: when the pod was first observed. Keyed by pod name and UID.
-    fresh: BTreeMap<(String, String), Duration>,
+    unstarted_pods: BTreeMap<(String, String), Duration>,
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
@@ -54,7 +54,7 @@ type ContainerInstance = (String, u32);
 struct VoterChange {
     seen: Duration,
     /// Whether a later observation has already rechecked this change of voters.
-    followed: bool,
+    was_rechecked: bool,
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
     /// The pod name and container instance of every pod that was running when this change of voters was seen.
@@ -112,7 +112,7 @@ impl Invariant for QuorumIsKept {
             if !from.is_empty() && from != voters {
                 let mut change = VoterChange {
                     seen: observed.at,
-                    followed: false,
+                    was_rechecked: false,
                     from,
                     to: voters,
                     ran: self.ran.keys().cloned().collect(),
@@ -140,13 +140,13 @@ impl QuorumIsKept {
     ) -> Option<String> {
         let mut found = None;
         for mut change in std::mem::take(&mut self.pending) {
-            if change.followed {
+            if change.was_rechecked {
                 change.record_alive(ended);
-                change.record_alive(&self.unrestarted_live_members(&change.ran, alive));
+                change.record_alive(&self.members_alive_without_restart(&change.ran, alive));
             } else {
                 change.record_alive(alive);
             }
-            change.followed = true;
+            change.was_rechecked = true;
             let evidence = change.violation_message();
             if evidence.is_some()
                 && now < change.seen + MEMBERSHIP_CHANGE_TIMEOUT
@@ -165,7 +165,7 @@ impl QuorumIsKept {
     /// up.
     fn recently_started_learners(&self, now: Duration) -> BTreeSet<u64> {
         let ran = self.ran.iter().map(|((pod, _), at)| (pod, at));
-        let young = ran.chain(self.fresh.iter().map(|((pod, _), at)| (pod, at)));
+        let young = ran.chain(self.unstarted_pods.iter().map(|((pod, _), at)| (pod, at)));
         let young = young.filter(|(_, at)| **at + MEMBERSHIP_CHANGE_TIMEOUT > now);
         let young = young.filter_map(|(pod, _)| self.names.get(pod).copied());
         young.filter(|id| self.learners.contains(id)).collect()
@@ -173,17 +173,17 @@ impl QuorumIsKept {
 
     fn track_unstarted_pods(&mut self, observed: &Observation) {
         let pods = observed.all_pods();
-        let fresh = pods.filter(|pod| !pod.running && pod.restarts == 0);
-        let fresh = fresh.map(|pod| {
+        let unstarted_pods = pods.filter(|pod| !pod.running && pod.restarts == 0);
+        let unstarted_pods = unstarted_pods.map(|pod| {
             let pod = (pod.name.clone(), pod.uid.clone());
-            let at = self.fresh.get(&pod).copied().unwrap_or(observed.at);
+            let at = self.unstarted_pods.get(&pod).copied().unwrap_or(observed.at);
             (pod, at)
         });
-        self.fresh = fresh.collect();
+        self.unstarted_pods = unstarted_pods.collect();
     }
 
     /// Returns the members in `alive` whose container has not restarted since it was recorded in `ran`.
-    fn unrestarted_live_members(
+    fn members_alive_without_restart(
         &self,
         ran: &BTreeSet<(String, ContainerInstance)>,
         alive: &BTreeSet<u64>,

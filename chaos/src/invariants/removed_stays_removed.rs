@@ -22,7 +22,7 @@ pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
     /// Times how long a removed member has been serving clients as a separate cluster (split brain).
-    alone: GracePeriodTimer,
+    split_brain_timer: GracePeriodTimer,
     /// When a quorum recovery began. Reset to `None` when the recovered single-member cluster gains a member.
     recovering_since: Option<Duration>,
 }
@@ -63,10 +63,10 @@ impl RemovedStaysRemoved {
         };
         let mut serving = observed.pods.iter().filter(|pod| pod.ready && !pod.deleting);
         let Some(pod) = serving.find(is_back).filter(|_| !observed.hindered) else {
-            self.alone.reset();
+            self.split_brain_timer.reset();
             return None;
         };
-        let lasted = self.alone.report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
+        let lasted = self.split_brain_timer.report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
         Some(format!("member {} was removed, but led a separate cluster {lasted}", pod.name))
     }
 

@@ -18,7 +18,7 @@ use crate::{
 #[derive(Default)]
 pub struct UniqueDataIsKept {
     /// The members that had data when a quorum recovery started, including the survivor.
-    chosen_from: BTreeSet<u64>,
+    members_before_recovery: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
 }
 
@@ -35,7 +35,7 @@ impl Invariant for UniqueDataIsKept {
         let mut found = None;
         for record in &observed.destructive_calls {
             match &record.act {
-                CallEffect::BeginsAnew => self.chosen_from.extend(record.before.voters_with_data()),
+                CallEffect::BeginsAnew => self.members_before_recovery.extend(record.before.voters_with_data()),
                 CallEffect::DropsVolumes(claims) => {
                     found = found.or_else(|| self.check_volume_deletion(record, claims, observed));
                 }
@@ -54,7 +54,7 @@ impl UniqueDataIsKept {
     fn record_dropped_members(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voter_ids());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
-            let members = std::mem::take(&mut self.chosen_from).into_iter();
+            let members = std::mem::take(&mut self.members_before_recovery).into_iter();
             self.left_behind.extend(members.filter(|id| !survivor.contains(id)));
         }
     }
@@ -92,7 +92,7 @@ impl UniqueDataIsKept {
     fn was_dropped_by_recovery(&self, record: &DestructiveCall, member: u64) -> bool {
         let voters = record.before.voters.as_ref();
         let votes = voters.is_some_and(|voters| voters.contains(&member));
-        !votes && (self.left_behind.contains(&member) || self.chosen_from.contains(&member))
+        !votes && (self.left_behind.contains(&member) || self.members_before_recovery.contains(&member))
     }
 }
 

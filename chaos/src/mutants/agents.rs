@@ -46,19 +46,19 @@ impl Interceptor for ReadsAnyMember {
 
 /// Returns an interceptor that injects a deliberate bug: the backup agent reads from a member that may be stale. The
 /// bug is called `reads-any-member` for snapshots and `follows-any-member` for the log archiver.
-pub(super) fn reads_any_member() -> Arc<dyn Interceptor> {
+pub(super) fn stale_read_bug() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }
 
-pub(super) fn keeps_only_latest_backup() -> Arc<dyn Interceptor> {
+pub(super) fn delete_older_backups_bug() -> Arc<dyn Interceptor> {
     with_store_hook(|| DeleteOtherBackups)
 }
 
-pub(super) fn ignores_existing_backups() -> Arc<dyn Interceptor> {
+pub(super) fn ignore_existing_backups_bug() -> Arc<dyn Interceptor> {
     with_store_hook(|| PretendStoreIsEmpty)
 }
 
-pub(super) fn writes_manifest_first() -> Arc<dyn Interceptor> {
+pub(super) fn manifest_before_snapshot_bug() -> Arc<dyn Interceptor> {
     with_store_hook(DelaySnapshotUpload::default)
 }
 

@@ -17,15 +17,15 @@ const REVISION_DIGITS: usize = 19;
 type LogLinesEditFn = fn(&mut Vec<Value>);
 
 /// Planted bug: the log archiver loses its first file, and names the second file as if it covered both.
-pub(super) fn hides_log_gap() -> Arc<dyn Interceptor> {
+pub(super) fn hidden_log_gap_bug() -> Arc<dyn Interceptor> {
     with_store_hook(DropFirstLogFile::default)
 }
 
-pub(super) fn omits_leases_from_log() -> Arc<dyn Interceptor> {
+pub(super) fn missing_leases_bug() -> Arc<dyn Interceptor> {
     with_store_hook(|| EditLogLines(|lines| lines.retain(|line| line.get("lease").is_none())))
 }
 
-pub(super) fn drops_transaction_write() -> Arc<dyn Interceptor> {
+pub(super) fn partial_transaction_bug() -> Arc<dyn Interceptor> {
     with_store_hook(|| {
         EditLogLines(|lines| {
             if let Some(second) = second_txn_write_index(lines) {
@@ -35,7 +35,7 @@ pub(super) fn drops_transaction_write() -> Arc<dyn Interceptor> {
     })
 }
 
-pub(super) fn reorders_transaction_writes() -> Arc<dyn Interceptor> {
+pub(super) fn reordered_transaction_bug() -> Arc<dyn Interceptor> {
     with_store_hook(|| {
         EditLogLines(|lines| {
             if let Some(second) = second_txn_write_index(lines) {

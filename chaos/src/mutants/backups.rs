@@ -32,14 +32,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "takes the backup from any member, even one with stale data (seen in cozystack, \
                 which reads through the Service)",
         calls: NO_CALLS,
-        how: Agents(agents::reads_any_member),
+        how: Agents(agents::stale_read_bug),
     },
     PlantedBug {
         name: "notes-down-first",
         story: "writes the backup manifest before the snapshot has been uploaded, so an \
                 incomplete backup looks complete",
         calls: NO_CALLS,
-        how: Agents(agents::writes_manifest_first),
+        how: Agents(agents::manifest_before_snapshot_bug),
     },
     PlantedBug {
         name: "same-distance-again",
@@ -102,14 +102,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "one-backup-for-all",
         story: "deletes every backup except the latest, including backups that users requested",
         calls: NO_CALLS,
-        how: Agents(agents::keeps_only_latest_backup),
+        how: Agents(agents::delete_older_backups_bug),
     },
     PlantedBug {
         name: "made-under-an-old-name",
         story: "stores a new backup under the name of an existing one, so a recreated EtcdBackup \
                 no longer refers to its original data",
         calls: NO_CALLS,
-        how: Agents(agents::ignores_existing_backups),
+        how: Agents(agents::ignore_existing_backups_bug),
     },
     PlantedBug {
         name: "drill-in-the-way",
@@ -145,34 +145,34 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "takes the continuous backup from a partitioned member, and assumes that the \
                 member is up to date",
         calls: NO_CALLS,
-        how: Agents(agents::reads_any_member),
+        how: Agents(agents::stale_read_bug),
     },
     PlantedBug {
         name: "passes-over-gaps",
         story: "loses some revisions from the continuous backup, but names the log files as if \
                 there were no gap",
         calls: NO_CALLS,
-        how: Agents(archiver::hides_log_gap),
+        how: Agents(archiver::hidden_log_gap_bug),
     },
     PlantedBug {
         name: "forgets-leases",
         story: "omits leases from the continuous backup, so leased keys never expire after a \
                 restore",
         calls: NO_CALLS,
-        how: Agents(archiver::omits_leases_from_log),
+        how: Agents(archiver::missing_leases_bug),
     },
     PlantedBug {
         name: "half-a-revision",
         story: "stores only part of a transaction in the continuous backup",
         calls: NO_CALLS,
-        how: Agents(archiver::drops_transaction_write),
+        how: Agents(archiver::partial_transaction_bug),
     },
     PlantedBug {
         name: "in-another-order",
         story: "stores the writes of a transaction in the wrong order in the continuous backup. \
                 Only a comparison of etcd's HashKV values detects this",
         calls: NO_CALLS,
-        how: Agents(archiver::reorders_transaction_writes),
+        how: Agents(archiver::reordered_transaction_bug),
     },
 ];
 
@@ -195,8 +195,8 @@ fn use_latest_backup(pod: &mut Value) {
     }
 }
 
-fn rewrite_flag_value(pod: &mut Value, place: &str, flag: &str, change: fn(&str) -> String) {
-    let arguments = pod.pointer_mut(place).and_then(Value::as_array_mut);
+fn rewrite_flag_value(pod: &mut Value, args_pointer: &str, flag: &str, change: fn(&str) -> String) {
+    let arguments = pod.pointer_mut(args_pointer).and_then(Value::as_array_mut);
     let mut arguments = arguments.into_iter().flatten();
     if arguments.any(|it| it == flag)
         && let Some(value) = arguments.next()

@@ -172,7 +172,7 @@ async fn delete_named_object<K>(
     kube: Client,
     namespace: &str,
     objects: &[Arc<Value>],
-    which: &str,
+    name: &str,
 ) -> Option<()>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
@@ -180,10 +180,10 @@ where
         + DeserializeOwned
         + std::fmt::Debug,
 {
-    let object = objects.iter().find(|it| object_name(it) == which)?;
+    let object = objects.iter().find(|it| object_name(it) == name)?;
     let params = DeleteParams::default().preconditions(uid_precondition(object));
     let api: Api<K> = Api::namespaced(kube, namespace);
-    api.delete(which, &params).await.ok().map(drop)
+    api.delete(name, &params).await.ok().map(drop)
 }
 
 fn uid_precondition(object: &Value) -> Preconditions {
@@ -200,7 +200,7 @@ async fn create_or_annotate_backup(
     kube: Client,
     namespace: &str,
     cluster: &Value,
-    what: &str,
+    restore_request: &str,
 ) -> Option<()> {
     let late = format!("{}-late", object_name(cluster));
     let backup = json!({
@@ -216,18 +216,18 @@ async fn create_or_annotate_backup(
         return Some(());
     }
     let named =
-        Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: what}}}));
+        Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: restore_request}}}));
     backups.patch(&late, &PatchParams::default(), &named).await.ok().map(drop)
 }
 
-async fn set_cluster_as_owner<K>(objects: &Api<K>, cluster: &Value, which: &str) -> Option<()>
+async fn set_cluster_as_owner<K>(objects: &Api<K>, cluster: &Value, name: &str) -> Option<()>
 where
     K: Clone + DeserializeOwned + std::fmt::Debug,
 {
     let owner = json!({"apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
         "name": object_name(cluster), "uid": cluster["metadata"]["uid"]});
     let patch = Patch::Merge(json!({"metadata": {"ownerReferences": [owner]}}));
-    objects.patch(which, &PatchParams::default(), &patch).await.ok().map(drop)
+    objects.patch(name, &PatchParams::default(), &patch).await.ok().map(drop)
 }
 
 async fn recreate_cluster(kube: Client, namespace: &str, cluster: &Value) -> Option<()> {

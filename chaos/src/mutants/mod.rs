@@ -69,9 +69,9 @@ pub struct PlantedBugInterceptor {
     memory: Mutex<u64>,
 }
 
-fn replace_text((has, reads): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
+fn replace_text((from, to): (&str, &str), text: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(text).ok()?;
-    text.contains(has).then(|| text.replace(has, reads).into_bytes())
+    text.contains(from).then(|| text.replace(from, to).into_bytes())
 }
 
 impl PlantedBug {
@@ -99,7 +99,7 @@ impl PlantedBugInterceptor {
         Self { inner, bug, memory: Mutex::new(0) }
     }
 
-    fn response_replacement(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
+    fn text_replacement_for_response(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.bug.how {
             BugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),
@@ -163,14 +163,14 @@ impl Interceptor for PlantedBugInterceptor {
 
     fn answer(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let other = self.inner.answer(call, body);
-        let replacement = self.response_replacement(call);
+        let replacement = self.text_replacement_for_response(call);
         let mutated = replacement.and_then(|it| replace_text(it, other.as_ref().unwrap_or(body)));
         mutated.map(Bytes::from).or(other)
     }
 
     fn retell(&self, call: &OutgoingCall) -> Option<WatchRewriter> {
         let rewriter = self.inner.retell(call);
-        let Some(replacement) = self.response_replacement(call) else { return rewriter };
+        let Some(replacement) = self.text_replacement_for_response(call) else { return rewriter };
         Some(Box::new(move |line| {
             let other = rewriter.as_ref().and_then(|rewrite| rewrite(line));
             replace_text(replacement, other.as_deref().unwrap_or(line)).or(other)

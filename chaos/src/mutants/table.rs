@@ -68,7 +68,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
                 let lines = file.lines().map(|line| match line.split_once(": ") {
-                    Some(("data-dir", dir)) => format!("data-dir: {}", shared_data_dir(dir)),
+                    Some(("data-dir", dir)) => format!("data-dir: {}", replace_member_id_in_data_dir(dir)),
                     _ => line.to_owned(),
                 });
                 lines.collect::<Vec<_>>().join("\n")
@@ -424,10 +424,10 @@ fn first_certificate(list: &str) -> Option<String> {
     list.split_once(PEM_END_MARKER).map(|(first, _)| format!("{first}{PEM_END_MARKER}"))
 }
 
-fn add_replicas(set: &mut Value, more: i64) {
+fn add_replicas(set: &mut Value, delta: i64) {
     let replicas = &mut set["spec"]["replicas"];
     if let Some(count) = replicas.as_i64().filter(|count| *count > 0) {
-        *replicas = json!(count + more);
+        *replicas = json!(count + delta);
     }
 }
 
@@ -477,7 +477,7 @@ fn drop_last_initial_member(file: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn shared_data_dir(dir: &str) -> String {
+fn replace_member_id_in_data_dir(dir: &str) -> String {
     let parent = dir.rsplit_once('/').map_or(dir, |(parent, _)| parent);
     format!("{parent}/data")
 }

@@ -202,13 +202,13 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs whose data is lost by deleting the pods that `goes` selects. Normally these are the
-    /// PVCs that are already terminating. Set `all` if every PVC is deleted with its pod. Terminating pods
+    /// Returns the PVCs whose data is lost by deleting the pods that `is_deleted` selects. Normally these are the
+    /// PVCs that are already terminating. Set `deletes_pvcs` if every PVC is deleted with its pod. Terminating pods
     /// are ignored.
-    fn claims_lost_with_pods(&self, goes: impl Fn(&Value) -> bool, all: bool) -> BTreeSet<String> {
-        let pods = self.pods.iter().filter(|pod| goes(pod) && !is_terminating(pod));
+    fn claims_lost_with_pods(&self, is_deleted: impl Fn(&Value) -> bool, deletes_pvcs: bool) -> BTreeSet<String> {
+        let pods = self.pods.iter().filter(|pod| is_deleted(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
-        let lost = self.claims.iter().filter(|it| all || is_terminating(it));
+        let lost = self.claims.iter().filter(|it| deletes_pvcs || is_terminating(it));
         let lost = lost.map(|it| object_name(it)).filter(|it| claims.contains(it));
         self.claims_with_delete_policy(lost)
     }

@@ -52,20 +52,20 @@ impl ActiveFault {
         }
     }
 
-    /// Registers `end` to be run when the fault ends, to undo the fault.
-    pub fn add_undo(&self, end: impl Fn() + Send + Sync + 'static) {
+    /// Registers `undo` to be run when the fault ends, to undo the fault.
+    pub fn add_undo(&self, undo: impl Fn() + Send + Sync + 'static) {
         self.add_async_undo(move || {
-            end();
+            undo();
             std::future::ready(Ok(()))
         });
     }
 
     /// Registers an undo step that is asynchronous or may fail.
-    pub fn add_async_undo<F>(&self, end: impl Fn() -> F + Send + Sync + 'static)
+    pub fn add_async_undo<F>(&self, undo: impl Fn() -> F + Send + Sync + 'static)
     where
         F: Future<Output = WorldResult> + Send + 'static,
     {
-        self.ends.lock().push(Arc::new(move || Box::pin(end())));
+        self.ends.lock().push(Arc::new(move || Box::pin(undo())));
     }
 
     pub(crate) fn has_undo_steps(&self) -> bool {

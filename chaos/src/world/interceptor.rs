@@ -40,9 +40,9 @@ struct InterceptorState {
     last_id: u64,
     kills: Vec<ScheduledOperatorKill>,
     /// The stale API server that cache reads are redirected to, if any.
-    reads: Option<String>,
+    stale_server: Option<String>,
     /// The number of calls checked against the fault rules. Used to let a fault affect only every second call.
-    candidates: u64,
+    checked_calls: u64,
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
@@ -116,13 +116,13 @@ impl OperatorInterceptor {
     }
 
     /// Pauses (`true`) or resumes (`false`) the operator's watches. Events held during a pause arrive on resume.
-    pub fn set_watches_paused(&self, silent: bool) {
-        self.silence.send_replace(silent);
+    pub fn set_watches_paused(&self, paused: bool) {
+        self.silence.send_replace(paused);
     }
 
     /// Redirects cache reads to another API server, or back to the usual one if `server` is `None`.
     pub fn redirect_cache_reads(&self, server: Option<String>) {
-        self.state.lock().reads = server;
+        self.state.lock().stale_server = server;
     }
 }
 
@@ -156,7 +156,7 @@ impl Interceptor for OperatorInterceptor {
             return None;
         }
         let mut state = self.state.lock();
-        let server = state.reads.clone()?;
+        let server = state.stale_server.clone()?;
         state.increment_coverage_counter(STALE_READ_COVERAGE_KEY.to_owned());
         Some(server)
     }
@@ -194,8 +194,8 @@ fn is_cache_read(call: &OutgoingCall) -> bool {
 }
 
 impl InterceptorState {
-    fn increment_coverage_counter(&mut self, what: String) {
-        *self.situations.entry(what).or_default() += 1;
+    fn increment_coverage_counter(&mut self, key: String) {
+        *self.situations.entry(key).or_default() += 1;
     }
 
     /// Counts `call` towards its object's write rate, to detect an operator that writes in a hot loop. Lease writes are
@@ -231,8 +231,8 @@ impl InterceptorState {
         if self.rules.is_empty() {
             return InterceptDecision::Pass;
         }
-        self.candidates += 1;
-        let odd = self.candidates % 2 == 1;
+        self.checked_calls += 1;
+        let odd = self.checked_calls % 2 == 1;
         let decided = self.rules.iter().filter_map(|it| Some((it, (it.rule)(call, odd)?)));
         // The most severe decision wins: a delay must not override a rejection.
         let decided = decided.max_by_key(|(_, decision)| match decision {

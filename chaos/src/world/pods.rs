@@ -54,8 +54,8 @@ impl SimPods {
 
     /// Returns the disks behind the pod's PVCs.
     #[must_use]
-    pub fn disks_of_pod(&self, of: &FaultVictim) -> Vec<Disk> {
-        let volumes = pod_volume_names(&self.world, &of.pod);
+    pub fn disks_of_pod(&self, member: &FaultVictim) -> Vec<Disk> {
+        let volumes = pod_volume_names(&self.world, &member.pod);
         volumes.iter().filter_map(|volume| self.runtime.persistent_volume_disk(volume)).collect()
     }
 

@@ -24,7 +24,7 @@ pub(super) enum SearchOutcome<'a> {
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchNode<'a> {
     /// The index of the first operation in `SearchProblem::required` that is neither linearized nor in `ready`.
-    admitted: usize,
+    next_to_admit: usize,
     /// The operations that may be linearized next, as indexes into `SearchProblem::required`.
     ready: Vec<usize>,
     state: KeyState<'a>,
@@ -42,7 +42,7 @@ pub(super) fn find_linearization<'a>(
     let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedCountByGroup>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
     while let Some((node, used)) = queue.pop_front() {
-        let Some(due) = node.next_due_operation(problem) else {
+        let Some(due) = node.operation_with_earliest_deadline(problem) else {
             return SearchOutcome::Linearizable;
         };
         let earlier = visited.entry(node.clone()).or_default();
@@ -54,7 +54,7 @@ pub(super) fn find_linearization<'a>(
             continue;
         }
         earlier.push(used.clone());
-        furthest = furthest.max((node.admitted - node.ready.len(), due));
+        furthest = furthest.max((node.next_to_admit - node.ready.len(), due));
         for index in node.ready.iter().rev() {
             if let Some(next) = node.successor_by_required_operation(problem, *index) {
                 queue.push_front((next, used.clone()));
@@ -71,20 +71,20 @@ fn is_multiset_subset(fewer: &UsedCountByGroup, more: &UsedCountByGroup) -> bool
 }
 
 impl<'a> SearchNode<'a> {
-    fn next_due_operation(&self, problem: &SearchProblem<'a>) -> Option<usize> {
+    fn operation_with_earliest_deadline(&self, problem: &SearchProblem<'a>) -> Option<usize> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
     /// Adds to `ready` the operations that may be linearized next. An operation must wait if it began after the
     /// deadline of one in `ready`, because that one has to come first.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
-        while let Some(next) = problem.required.get(self.admitted) {
-            let deadline = self.next_due_operation(problem).map(|it| problem.required[it].deadline);
+        while let Some(next) = problem.required.get(self.next_to_admit) {
+            let deadline = self.operation_with_earliest_deadline(problem).map(|it| problem.required[it].deadline);
             if deadline.is_some_and(|deadline| next.operation.began > deadline) {
                 break;
             }
-            self.ready.push(self.admitted);
-            self.admitted += 1;
+            self.ready.push(self.next_to_admit);
+            self.next_to_admit += 1;
         }
         self
     }
@@ -98,7 +98,7 @@ impl<'a> SearchNode<'a> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
-            Self { admitted: self.admitted, ready, state: self.state.state_after_request(request) }
+            Self { next_to_admit: self.next_to_admit, ready, state: self.state.state_after_request(request) }
                 .admit_ready_operations(problem)
         })
     }
@@ -122,7 +122,7 @@ impl<'a> SearchNode<'a> {
                 let mut used = used.clone();
                 used.insert(index, count + 1);
                 let ready = self.ready.clone();
-                nodes.push((Self { admitted: self.admitted, ready, state }, used));
+                nodes.push((Self { next_to_admit: self.next_to_admit, ready, state }, used));
             }
         }
         nodes
