@@ -28,8 +28,9 @@ pub(crate) struct PlaceholderValues {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`${{{0}}}` is not a placeholder: use clusterID, previousUID, backup, snapshot, unique, \
-     revision (or revision+N, revision-N) or time (or time+30s, time-30s)"
+    "`${{{0}}}` is not a known placeholder. The valid names are clusterID, previousUID, backup, \
+     snapshot, unique, revision and time. The last two accept an offset, as in revision-5 or \
+     time+30s"
 )]
 pub(crate) struct UnknownPlaceholder(String);
 

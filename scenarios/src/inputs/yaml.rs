@@ -15,7 +15,7 @@ pub struct YamlFlowMapping {
 
 /// The error for text that cannot be parsed as a YAML patch or manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a YAML mapping such as `{{size: 3}}`: {0}")]
+#[error("invalid YAML mapping: {0}")]
 pub struct InvalidYaml(String);
 
 impl YamlFlowMapping {
@@ -42,7 +42,7 @@ impl FromStr for YamlFlowMapping {
             return Err(InvalidYaml(format!("put a space after the colon in `{key}`")));
         }
         if !text.starts_with('{') || !value.is_object() {
-            return Err(InvalidYaml(format!("put braces around `{text}`")));
+            return Err(InvalidYaml(format!("put braces around `{text}`, as in `{{size: 3}}`")));
         }
         Ok(Self { text: text.to_owned(), value })
     }

@@ -43,7 +43,8 @@ pub enum Verdict {
 }
 
 /// Failure reason under `--strict` for a run in which no client write was acknowledged.
-const NO_WRITE_REASON: &str = "no write was acknowledged, so the data checks tested nothing";
+const NO_WRITE_REASON: &str = "no write was acknowledged to the test clients, so the checks for \
+     lost data tested nothing";
 
 /// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
 pub const EXIT_BAD_INPUT: u8 = 64;
@@ -175,8 +176,8 @@ impl Report {
         if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
             self.reason = Some(format!(
-                "{reason}. The operator passed every check; the run fails only because --strict \
-                 rejects a scenario that leaves something untested"
+                "{reason}. With --strict, this fails the run, although the operator passed every \
+                 check"
             ));
         }
         self
@@ -212,7 +213,7 @@ pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String>
         }
         let again = match violations.iter().filter(is_alike).count() {
             1 => String::new(),
-            times => format!(", {times} times in all"),
+            times => format!("; violated {times} times in all"),
         };
         lines.push(format!("rule: {}{again}", violation.describe_invariant()));
     }

@@ -36,7 +36,7 @@ pub fn split(line: &str) -> Result<Vec<String>, &'static str> {
                     match chars.next() {
                         Some(inside) if inside == c => break,
                         Some(inside) => word.push(inside),
-                        None => return Err("a quote is never closed"),
+                        None => return Err("the command line has an unclosed quote"),
                     }
                 }
             }

@@ -72,8 +72,8 @@ impl ScenarioRun<'_> {
             // 0 or `false` can be a valid reading, except for the `pods` selector.
             let last = it.last?.map_or_else(Some, |value| (key == "pods").then_some(value))?;
             Some(format!(
-                "the adapter's expression `{key}` never returned a value ({last}); test the \
-                 adapter with `scenarios adapter`"
+                "the expression `{key}` in the adapter file never returned a usable value (last \
+                 result: {last}). Test the file with `scenarios adapter`"
             ))
         });
         warnings.collect()

@@ -23,7 +23,7 @@ impl ScenarioRun<'_> {
             Expectation::BackupNames { text, within } => {
                 let lacks = async |user: &User| {
                     let state = user.check_backup_complete().await?;
-                    let state = state.unwrap_or_else(|| "it is complete".to_owned());
+                    let state = state.unwrap_or_else(|| "the EtcdBackup is complete".to_owned());
                     Ok((!state.contains(text)).then_some(state))
                 };
                 self.poll_until_met(expectation, *within, lacks).await

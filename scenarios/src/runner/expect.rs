@@ -365,7 +365,7 @@ fn check_condition(observed: &Observation, kind: &str, holds: bool) -> Result<()
     match resource.condition_status(kind) {
         Some(reported) if reported == holds => Ok(()),
         Some(reported) => Err(format!("the status says {kind}={reported}")),
-        None => Err(format!("the status has no True or False value for condition {kind}")),
+        None => Err(format!("the status condition {kind} is missing or Unknown")),
     }
 }
 

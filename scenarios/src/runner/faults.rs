@@ -83,7 +83,8 @@ impl ScenarioRun<'_> {
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
-            self.add_fault_note(format!("fault: `{fault}` continues on the new pod ({now})"));
+            self.add_fault_note(format!("fault: a pod was replaced, so `{fault}` continues on \
+                 the new pod (between {now})"));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
         }
@@ -164,11 +165,12 @@ impl ScenarioRun<'_> {
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
-                self.add_timeline_note(format!("skipped, not supported with this --world: {what}"));
+                self.add_timeline_note(format!("skipped a fault that the test environment \
+                     (--world) cannot inject: {what}"));
                 return Ok(());
             }
             Err(failed @ Kubernetes { .. }) if !is_required && !world.patience().is_zero() => {
-                self.add_fault_note(format!("fault not injected: {failed}"));
+                self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
                 return Ok(());
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
@@ -249,7 +251,7 @@ impl ScenarioRun<'_> {
         let pods = self.last.iter().flat_map(|observed| observed.all_pods());
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
-        let reason = format!("`{fault}` found no target; existing pods: {there}");
+        let reason = format!("`{fault}` found no target among the existing pods ({there})");
         self.add_fault_note(format!("fault: {reason}"));
         if is_required && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));

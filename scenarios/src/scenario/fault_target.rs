@@ -52,14 +52,15 @@ impl FaultTargetValidator {
         let pods = self.pods.filter(|_| *trigger == FaultTrigger::Now);
         fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {
             (FaultTarget::Zone, _) if !self.has_zones => {
-                Err("there are no zones: add `volumes in zones` before the first step".to_owned())
+                Err("this fault targets a zone, but there are no zones: add `volumes in zones` \
+                     before the first step".to_owned())
             }
             (FaultTarget::Ordinal(ordinal), Some(pods)) if ordinal >= pods => Err(format!(
                 "there is no {target} in a cluster of size {pods}: members are numbered from 0"
             )),
             (FaultTarget::Followers(count), Some(pods)) if count >= pods => Err(format!(
-                "a cluster of size {pods} does not have {target}, because one member is the \
-                 leader"
+                "this fault targets {target}, but a cluster of size {pods} has too few \
+                 followers, because one member is the leader"
             )),
             _ => Ok(()),
         })

@@ -216,14 +216,15 @@ impl RecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost}: the request `{}` took effect {} s after it was rejected or withdrawn",
+                    "{lost} because the restore or recovery request `{}` took effect {} s after \
+                     it was rejected or withdrawn",
                     request.value,
                     loss.at.saturating_sub(since).as_secs()
                 ),
             ),
             (None, None) => (
                 NO_UNREQUESTED_LOSS_INVARIANT,
-                format!("{lost}, although the user had requested no recovery"),
+                format!("{lost}, although the user had not requested a restore or recovery"),
             ),
         };
         Some(Violation { invariant, at: loss.at, evidence })

@@ -88,7 +88,7 @@ impl ScoreCard {
         let (gap, false_for) =
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
-        let gap = format!("; longest gap in writes {gap}");
+        let gap = format!("; longest gap between acknowledged writes: {gap}");
         let overcount = format!("; reported too many ready members for up to {false_for:.1} s");
         let bad_manners = "left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
@@ -120,8 +120,8 @@ impl ScoreCard {
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
         let all = scenarios.len();
         format!(
-            "{always} of {all} scenarios always converged, {sometimes} sometimes, {never} \
-             never"
+            "{always} of {all} scenarios converged in every run, {sometimes} in some runs, \
+             {never} in none"
         )
     }
 }
@@ -151,7 +151,7 @@ mod tests {
         let card = ScoreCard { runs: vec![run], ..ScoreCard::default() };
         let lines = BTreeMap::from_iter(card.summary_rows());
         assert_eq!(lines["inconclusive"], "1 of the runs");
-        assert!(lines["service"].ends_with("longest gap in writes not measured"), "{lines:?}");
+        assert!(lines["service"].ends_with("longest gap between acknowledged writes: not measured"), "{lines:?}");
     }
 
     #[test]
@@ -169,7 +169,8 @@ mod tests {
             scored_run("e", &json!({"reason": "the run was stuck"})),
         ];
         let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
-        assert_eq!(lines["convergence"], "1 of 3 scenarios always converged, 1 sometimes, 1 never");
+        assert_eq!(lines["convergence"], "1 of 3 scenarios converged in every run, 1 in some \
+             runs, 1 in none");
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));
         assert_eq!(lines["inconclusive"], "2 of the runs");

@@ -44,7 +44,8 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         match oracle {
             _ if self.oracles.is_finished => {
-                self.record_skipped_line(expectation, "the cluster is in an unrecoverable state");
+                self.record_skipped_line(expectation, "an earlier check found that the cluster \
+                     cannot make progress");
                 Ok(())
             }
             _ if self.oracles.is_creation_rejected && self.observed_cluster().is_err() => {
@@ -75,7 +76,7 @@ impl ScenarioRun<'_> {
                 DeadEnd(why)
                     if now >= *dead_end_since.get_or_insert(now) + IMPOSSIBLE_CHECK_SKIP_DELAY =>
                 {
-                    let why = format!("the cluster cannot make progress: {why}");
+                    let why = format!("the cluster cannot make progress because {why}");
                     self.record_skipped_line(expectation, &why);
                     self.oracles.is_finished = true;
                     return Ok(());
@@ -160,8 +161,8 @@ impl ScenarioRun<'_> {
         };
         if is_rejected {
             let why = format!(
-                "the operator refused to restore a backup, join an external cluster or reuse \
-                 old volumes (reason {reason})"
+                "the operator has not accepted the requested source of data (a backup, an \
+                 external cluster or old PVCs). The Degraded condition has reason {reason}"
             );
             return Some(DeadEnd(why));
         }
@@ -206,7 +207,8 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "the status advises a restore from learner {}, which the simulator cannot do",
+            "only learners still have data. The status recommends restoring the database file of \
+             learner {}, but the simulator does not support such a restore",
             named.name
         ))
     }
@@ -218,7 +220,8 @@ impl ScenarioRun<'_> {
                 && resource.condition_status("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => DeadEnd(format!("the spec is rejected ({reason})")),
+                (Some((reason, _)), _) => DeadEnd(format!("the operator rejects the spec with \
+                     reason {reason}")),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
                     "the etcd version change needs a backup first, but the backup store in the \
@@ -307,10 +310,12 @@ impl ScenarioRun<'_> {
             // This matches the scheduler's error text.
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
-                return Ok(DeadEnd("the nodes have no room for a second cluster".to_owned()));
+                return Ok(DeadEnd("the nodes lack the resources for the second cluster that this \
+                     check creates".to_owned()));
             }
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
-                return Ok(Waiting("a new cluster with the same spec does not start".to_owned()));
+                return Ok(Waiting("the second cluster, created with the same spec for \
+                     comparison, has not reached phase Running".to_owned()));
             };
             let edited = run.read_owned_objects(&edited).await?;
             let new = run.read_owned_objects(&new).await?;
@@ -348,5 +353,6 @@ fn is_blocked_by_missing_store(object: &Value) -> bool {
 fn operator_stuck_result(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
-    Waiting(format!("the operator is stuck at {}", reason.unwrap_or("an empty status")))
+    let reason = reason.unwrap_or("none");
+    Waiting(format!("the operator is stuck (status condition reason: {reason})"))
 }

@@ -25,7 +25,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static BACK_UP: ActionDefinition = ActionDefinition {
     words: "back up the cluster",
-    meaning: "the user records the current keys for later checks, then requests a backup to a PVC",
+    meaning: "the user writes a marker key for later checks, then requests a backup to a PVC",
     tell: |state, _| {
         state.require_cluster()?;
         state.backed_up = true;
@@ -114,8 +114,8 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
 
 pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     words: "restore the cluster to the restore target",
-    meaning: "all keys are deleted and compacted, then the user restores the cluster to the recorded \
-         revision",
+    meaning: "the user deletes all keys and compacts etcd, then restores the cluster to the \
+         revision saved by `record a restore target`",
     tell: |state, _| {
         require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_restore_target()?;
@@ -147,14 +147,16 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
 pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     words: "approve the pending request",
     also: Some("approve the recovery"),
-    meaning: "the user approves the recovery that the status recommends after a permanent quorum loss",
+    meaning: "the user runs the `kubectl annotate` command that a status condition asks for, for \
+         example to approve a recovery from quorum loss",
     act: |user, cluster, _| Box::pin(user.set_requested_approval(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
     words: "save the approval command",
-    meaning: "the user saves the approval command from the status without running it yet",
+    meaning: "the user copies the `kubectl annotate` command that a status condition asks for, \
+         but does not run it yet",
     tell: |state, _| {
         state.require_cluster()?;
         state.noted = true;

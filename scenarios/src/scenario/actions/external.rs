@@ -23,8 +23,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. If it is a ResourceQuota, \
-         pods must set a memory limit. If it is a LimitRange, PVCs must request at least 5 GiB",
+    meaning: "the user creates an object that the operator does not own. A ResourceQuota created \
+         this way requires a memory limit on pods, and a LimitRange requires PVCs of at least 5 \
+         GiB",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
             let why = format!("a {own} already exists at this point");
@@ -43,7 +44,8 @@ pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         let found = state.own.iter().position(|own| it.user_object().as_ref() == Some(own));
         let own = it.user_object().map_or_else(String::new, |own| own.to_string());
-        let why = || format!("the user has no {own} at this point: add `a {own} exists` first");
+        let why = || format!("the scenario has no {own} to delete at this point: add `a {own} \
+             exists` first");
         state.own.remove(found.ok_or_else(why)?);
         Ok(())
     },
@@ -53,7 +55,8 @@ pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
 
 pub static CREATE_ETCD_USER: ActionDefinition = ActionDefinition {
     words: "create an EtcdUser",
-    meaning: "an application gets a client certificate with access to keys under `tenant/`",
+    meaning: "the user creates an EtcdUser, which gives an application a client certificate for \
+         the keys under `tenant/`",
     tell: |state, _| {
         state.require_cluster()?;
         require_or_error(state.tenant != Some(true), "an EtcdUser already exists at this point")?;
@@ -88,7 +91,8 @@ pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
 
 static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
     words: "install cert-manager with a CA issuer",
-    meaning: "the user creates an Issuer named `company`, and leaves the cluster's spec as it is",
+    meaning: "the user creates a cert-manager Issuer named `company`, but does not configure the \
+         cluster to use it",
     tell: |_, _| Ok(()),
     act: |user, _, _| Box::pin(user.install_issuer()),
     ..ACTION_DEFAULTS
@@ -201,8 +205,8 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
 
 pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     words: "add <size> external members",
-    meaning: "the user adds external members by hand, one at a time, and waits until the status \
-         lists them",
+    meaning: "the user adds etcd members that the operator does not manage, one at a time, and \
+         waits until the EtcdCluster status lists them",
     tell: |state, it| {
         state.require_cluster()?;
         require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;

@@ -98,8 +98,8 @@ pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
 
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
-    meaning: "the user applies this manifest, which can be any Kubernetes object, as `kubectl apply \
-         --server-side --force-conflicts` does",
+    meaning: "the user applies this manifest of any Kubernetes object, as with `kubectl apply \
+         --server-side --force-conflicts`",
     tell: validate_and_track_manifest,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
@@ -144,7 +144,8 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "like `follow all advice`, but the user does not approve maintenance",
+    meaning: "like `follow all advice`, but the user skips the command that approves restarts \
+         outside a maintenance window",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };

@@ -38,8 +38,8 @@ pub static RESUME: ActionDefinition = ActionDefinition {
 
 pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
     words: "require approval for restarts",
-    meaning: "the user sets `spec.maintenance` without a window and removes any earlier approval, so \
-         restarts of healthy members wait for a new approval",
+    meaning: "the user makes restarts of healthy members wait for approval, by setting \
+         `spec.maintenance` with no windows and removing any earlier approval",
     act: |user, cluster, it| {
         Box::pin(async move {
             user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;

@@ -77,15 +77,16 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
     words: "delete the CA Secret",
-    meaning: "the user forces a new CA, for example because its key was compromised",
+    meaning: "the user deletes the CA Secret to make the operator create a new CA, as after a \
+         key compromise",
     act: |user, cluster, _| Box::pin(user.delete_ca_secret(&cluster.name)),
     ..super::external::CA_ACTION_DEFAULTS
 };
 
 pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
     words: "force-apply the original manifest",
-    meaning: "GitOps or `kubectl apply --force` reapplies the original manifest, and recreates the \
-         object if the update is rejected",
+    meaning: "the original manifest is reapplied as with `kubectl apply --force`, which deletes \
+         and recreates the EtcdCluster if the API server rejects the update",
     tell: |state, _| {
         state.require_cluster()?;
         state.reset_spec();
@@ -98,8 +99,9 @@ pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
 
 pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
     words: "force-apply an invalid manifest",
-    meaning: "GitOps force-applies a manifest with an invalid version, and recreates the object if \
-         the update is rejected",
+    meaning: "a manifest with an invalid etcd version is applied as with `kubectl apply \
+         --force`, which deletes and recreates the EtcdCluster if the API server rejects the \
+         update",
     act: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
     ..ACTION_DEFAULTS
 };

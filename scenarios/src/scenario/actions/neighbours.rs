@@ -16,8 +16,9 @@ const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
 
 pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition {
     words: "create broken neighbours",
-    meaning: "creates three EtcdClusters in another namespace: one with an invalid spec, one with a \
-         reference named `?watch=true`, and one with a maintenance window on 31 June",
+    meaning: "creates three faulty EtcdClusters in another namespace: one has an invalid size \
+         and version, one refers to a backup named `?watch=true`, and one has a maintenance \
+         window that never opens (31 June)",
     act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };

@@ -48,7 +48,8 @@ pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition 
 
 pub(crate) static WITHHOLD_PEER_CA_KEY: ActionDefinition = ActionDefinition {
     words: "withhold the key of the external cluster's CA",
-    meaning: "the user removes `peer-ca.key` from the join Secret",
+    meaning: "the user removes `peer-ca.key` from the Secret that holds the credentials for \
+         joining the external cluster",
     tell: |state, _| require_external_tls(state),
     act: |user, _, _| Box::pin(user.withhold_peer_ca_key()),
     ..ACTION_DEFAULTS
@@ -68,7 +69,8 @@ pub(crate) static TRUST_CLUSTER_PEER_CA: ActionDefinition = ActionDefinition {
 
 pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
     words: "delete the join settings",
-    meaning: "the user removes `spec.bootstrap` and deletes the join Secret",
+    meaning: "the user removes `spec.bootstrap` and deletes the Secret that holds the \
+         credentials for joining the external cluster",
     tell: |state, _| state.require_cluster().map(drop),
     act: |user, cluster, _| Box::pin(user.delete_join_settings(&cluster.name)),
     ..ACTION_DEFAULTS

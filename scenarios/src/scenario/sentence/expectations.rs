@@ -9,8 +9,8 @@ use crate::scenario::{
 pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect <size> members|member within <duration>",
-        "the cluster has this many healthy voters, all agree on the membership, and the status \
-         matches",
+        "the cluster has this many healthy voting members, they agree on the member list, and \
+         the EtcdCluster status reports the same",
         |values| count_expectation(values, |count, within| Expectation::Members { count, within }),
     ),
     expectation_with_args(
@@ -73,7 +73,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "the status reports that the continuous backup has reached the recorded restore target",
+        "the status reports that the continuous backup contains the revision saved by `record a \
+         restore target`",
         |values| only_duration_argument(values).map(|within| Expectation::MomentStored { within }),
     ),
     expectation_with_args(
@@ -113,8 +114,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the cluster recovers within <duration>",
-        "all members agree on the membership and serve a new client; skipped if all data is lost \
-         or the operator rejects the restore",
+        "all members agree on the membership, and a new client is served. The check is skipped \
+         if all data is lost or the operator rejects a requested restore",
         |values| build_oracle_expectation(Oracle::Recovers, values),
     ),
     expectation_with_args(
@@ -151,12 +152,13 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect all members have the same data",
-        "all members report the same hash of their keys and history at the same revision",
+        "all members report the same hash of their key-value store at the same revision",
         Expectation::SameData,
     ),
     expectation_without_args(
         "expect the backed-up data is readable",
-        "the cluster has the keys that were recorded before the latest backup",
+        "the marker key has the value that `back up the cluster` wrote just before the latest \
+         backup",
         Expectation::BackupReadable,
     ),
     expectation_without_args(
