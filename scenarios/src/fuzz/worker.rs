@@ -97,7 +97,7 @@ impl Worker {
         Ok(Self { child, tasks, lines })
     }
 
-    /// Sends `task` to the worker and waits for its result, until `limit` passes or `is_unwanted` returns true.
+    /// Sends `task` to the worker and waits for the result. Gives up after `timeout`, or when `is_cancelled` is true.
     ///
     /// # Errors
     ///

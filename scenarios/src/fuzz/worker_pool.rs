@@ -34,8 +34,8 @@ pub struct WorkerPool {
 }
 
 impl WorkerPool {
-    /// Runs the tasks until `is_over` returns true. Calls `on_result` with each result as it arrives, and stops if that
-    /// returns false.
+    /// Runs `tasks` and passes each result to `on_result` as it arrives. Stops early when `should_stop` returns true or
+    /// `on_result` returns false.
     ///
     /// # Errors
     ///

@@ -17,7 +17,7 @@ pub(crate) struct PlaceholderValues {
     pub(crate) previous_uid: Option<String>,
     /// `${backup}`: name of the completed EtcdBackup with the highest revision.
     pub(crate) backup: Option<String>,
-    /// `${snapshot}`: path of that backup's snapshot in its store.
+    /// `${snapshot}`: the path in the backup store of the snapshot that belongs to `${backup}`.
     pub(crate) snapshot: Option<String>,
     /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision that the members last reported.
     pub(crate) revision: i64,

@@ -24,7 +24,8 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
     pub(crate) actions: Vec<NonClusterUserAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// Objects that spec fields refer to, by name. Each has a list of scenario lines, any one of which creates it.
+    /// The objects that spec fields refer to, as a map from a name to alternative scenario lines that create the
+    /// object.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
@@ -44,7 +45,7 @@ pub(crate) struct SpecFieldInputs {
     pub(crate) needs: Vec<String>,
     /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
-    /// Values that other fields must have while this field is set, by path. They replace those fields' table entries.
+    /// The values that this field forces on other fields, by path. While it is set, their `valid` lists do not apply.
     pub(crate) overrides: BTreeMap<String, Value>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
@@ -113,7 +114,7 @@ pub(crate) struct NonClusterUserAction {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioPrefix {
-    /// The name of the operator's planner rule or action that `lines` should trigger. A test checks that they do.
+    /// The planner rule or action that this prefix is meant to trigger in the operator. A test verifies the claim.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
     /// A merge patch for the spec that the cluster is created with.
@@ -133,7 +134,7 @@ impl InputTable {
             .filter(move |(path, _)| is_set(path) && self.overriding_value(spec, path).is_none())
     }
 
-    /// Returns the value that the field at `path` must have because another field in `spec` lists it in `overrides`.
+    /// Returns the value that another field of `spec` forces on the field at `path` through its `overrides`, if any.
     pub(super) fn overriding_value(&self, spec: &Value, path: &str) -> Option<&Value> {
         self.fields.iter().find_map(|(other, field)| {
             field.overrides.get(path).filter(|_| json_path::get(spec, other).is_some())

@@ -55,8 +55,8 @@ impl WriteLedger {
         self.last_acknowledged = self.acknowledged_write(id);
     }
 
-    /// Records that a compare-and-swap failed because the key's value was `found`. Only `found` and the earlier writes
-    /// that it built on have survived. Every other acknowledged write is recorded as lost.
+    /// Records a failed compare-and-swap. `found` is the write whose value the key actually held. That write and its
+    /// ancestors have survived, and every other acknowledged write is recorded as lost.
     pub(crate) fn record_failed_compare(&mut self, found: Option<WriteId>, now: Duration) {
         let found = found.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(found).collect();

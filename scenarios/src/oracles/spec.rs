@@ -11,7 +11,7 @@ use crate::inputs::{INPUT_TABLE, SpecValidity};
 pub(crate) const VALID_SPEC_ACCEPTED_INVARIANT: &str = "a valid spec is never rejected";
 const UPGRADE_WINDOW_INVARIANT: &str = "an upgrade waits for the maintenance window";
 
-/// The `reason` values of status conditions by which the operator reports that a spec is invalid in itself.
+/// Condition reasons by which the operator rejects a spec as invalid, regardless of the cluster's state.
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
 /// How long after a spec edit a rejection in the status may still refer to the previous spec.
@@ -44,9 +44,8 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// `(generation, since)`: the spec generation that the operator rejects, and when the rejection was first seen.
-    /// `None` while a fault is active. Each rejection is checked only once against the valid values in `table.yaml`.
-    /// After that check, `since` is `None`.
+    /// The spec generation that the operator rejects, and when the rejection was first seen. The time is cleared once
+    /// the rejection has been checked, so that it is reported only once. Rejections during a fault are not tracked.
     rejected: Option<(i64, Option<Duration>)>,
     /// `(cluster UID, etcd version)`: members must stay on this version until the user approves maintenance.
     frozen_version: Option<(String, String)>,

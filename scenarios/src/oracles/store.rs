@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::durability::DataLineage;
 
-/// The etcd revisions that a backup store holds for one [`DataLineage`].
+/// The etcd revisions that a backup store holds for one cluster since its creation, last restore or quorum recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
@@ -15,7 +15,8 @@ pub(crate) struct StoredRevisions {
     pub(crate) highest: i64,
 }
 
-/// Returns which revisions of one cluster's data the backup files `objects` hold. `None` if no snapshot is complete.
+/// Returns the revisions of `lineage` that the backup store holds, or `None` if it has no complete snapshot of that
+/// data. `objects` are the store's files, as `(path, content)`.
 pub(crate) fn stored_revisions(
     objects: &[(String, Bytes)],
     lineage: &DataLineage,
@@ -40,9 +41,8 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether the backup described by `manifest` was taken from `lineage`, one continuous history of a cluster's data.
-/// Normally this compares the manifest's `history` field with the `history` argument. Older operator builds may omit
-/// that field; their backups are matched by cluster UID and backup time instead.
+/// Whether `manifest` describes a backup of the data identified by `lineage`. The manifest must name `history`, which
+/// is `CLUSTER_ID-RECOVERY_COUNT`. Older manifests lack that field and are matched by cluster UID and time.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history;

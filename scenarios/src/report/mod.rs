@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// How long to keep going after an invariant violation, so that its immediate effects are captured too. This applies to
-/// fuzzing runs, to scenarios that are cut short during shrinking, and to failure diagrams.
+/// How much of a run is kept after an invariant violation, so that its immediate effects are visible. Fuzzing runs,
+/// minimized scenarios and failure diagrams all end this long after the violation.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -199,7 +199,7 @@ impl Report {
     }
 }
 
-/// Returns the lines that explain a failure: each violated invariant with its count, then the status lines `said`.
+/// Returns the lines that explain a failure: each violated invariant with its count, followed by `status_lines`.
 #[must_use]
 pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();

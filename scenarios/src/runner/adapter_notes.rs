@@ -27,9 +27,8 @@ pub(super) struct ThirdPartyOperatorFindings {
 }
 
 impl ScenarioRun<'_> {
-    /// Handles an exit of the operator by failing the run. There is one exception: an operator that runs as an external
-    /// program is allowed to exit while a fault affects it. Such an exit is normal, because most operators exit when
-    /// they lose their Lease or their connection to the API server.
+    /// Fails the run because the operator exited, unless it is an external program that a fault currently affects. Most
+    /// operators exit on purpose when they lose their Lease or their connection to the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_impaired_by_fault() {
             let category = Some(CheckCategory::GetsThere);

@@ -69,7 +69,7 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Fails the run as a safety violation if `wrong` is `Some`. `wrong` says how the data differs from `expectation`.
+/// Fails the run with a safety violation if there is a `mismatch`, which says how the data differs from `expectation`.
 pub(super) fn fail_on_mismatch(expectation: &Expectation, wrong: Option<String>) -> StepResult {
     let Some(what) = wrong else { return Ok(()) };
     let reason = format!("`{expectation}` does not hold: {what}");

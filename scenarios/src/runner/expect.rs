@@ -19,7 +19,7 @@ use crate::{
 /// Time the operator has to update the status and delete unneeded objects before it must be idle.
 const CLEANUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// How long after a fault the operator's watches may still be reconnecting, so that it need not be idle yet.
+/// How long after a fault the check for an idle operator is suspended, because its watches may still be reconnecting.
 const WATCH_RECONNECT_PERIOD: Duration = Duration::from_secs(15);
 
 /// How long after a fault ends a leader election may still happen. A leader that was isolated does not step down
@@ -93,8 +93,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Fails if an invariant was violated. A violation in the client history can be a false alarm, because a read may
-    /// see a write that is still in flight and not yet recorded. So such a violation is checked again after a wait.
+    /// Fails if an invariant was violated. A violation in the clients' request log is rechecked after a wait, because a
+    /// read may have seen a write that was still in flight and therefore not logged yet.
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
@@ -153,7 +153,8 @@ impl ScenarioRun<'_> {
         self.poll_until_met(expectation, within, lacks).await
     }
 
-    /// Polls until `expectation` is met, or fails after `within`. `lacks` returns what is missing, or `None` once met.
+    /// Polls `find_unmet` until it returns `None`. After `within`, fails with the unmet condition that it last
+    /// returned.
     pub(super) async fn poll_until_met(
         &mut self,
         expectation: &Expectation,
@@ -184,9 +185,8 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits until the last fault can no longer cause a leader election. Fails if the cluster is not converged during
-    /// the wait. Two after-effects of a fault are tolerated: members that disagree with each other, and an outdated
-    /// ready count in the status.
+    /// Waits until the last fault can no longer cause a leader election, then requires `count` healthy members. During
+    /// the wait, the cluster may be unhealthy only after members disagreed or the ready count was briefly outdated.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
@@ -212,8 +212,8 @@ impl ScenarioRun<'_> {
         self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
-    /// Checks that the cluster is stable for the period `lasting`: it stays converged, no pod or member changes, and
-    /// the operator is idle. If the cluster has never converged yet, first waits until it does.
+    /// Checks that the cluster keeps `count` healthy members for `duration`, with no pod or member changes and an idle
+    /// operator. For a cluster that is still being created, the period starts once it is healthy.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,
@@ -267,9 +267,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Returns the API requests that count when checking that the operator is idle. If another namespace has
-    /// EtcdClusters, GETs are ignored: those clusters cause reads in this namespace too, such as for permission to
-    /// join.
+    /// Returns the API requests that count against an operator that should be idle. GETs do not count if another
+    /// namespace has EtcdClusters, because reconciling those also reads objects here, such as a permission to join.
     fn requests_for_idle_check(&self, calls: CallCounts) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
         if *self.user.has_neighbours.lock() {

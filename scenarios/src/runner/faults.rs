@@ -280,8 +280,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can be injected into `victim`. If the fault may pick any member, it must also have an effect on
-/// `victim`. For that, node and data-loss faults need a pod that has a node, and other faults need a running pod.
+/// Whether `fault` can be injected into `victim`. A fault that may pick any member skips pods that it would not affect:
+/// unscheduled pods for node and data-loss faults, and pods that are not running for all other faults.
 fn can_inject_into(
     fault: &Fault,
     world: &dyn World,

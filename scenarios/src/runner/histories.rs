@@ -18,10 +18,10 @@ use crate::{
 pub(super) struct CompletedHistories {
     /// Whether clients may delete keys and attach leases to them in this run.
     pub(super) removals: AllowedKeyRemovals,
-    /// The completed histories, if the request set `keep_histories`.
+    /// The finished client request logs. `None` unless `RunRequest::keep_histories` is set.
     pub(super) kept: Option<Vec<History>>,
     budget: SearchBudget,
-    /// The first history check that was inconclusive.
+    /// The first check of a client request log that could neither pass nor fail.
     undecided: Option<UndecidedCheck>,
 }
 
@@ -68,7 +68,7 @@ impl ScenarioRun<'_> {
         findings
     }
 
-    /// Checks the history of clients that have stopped, and records the result.
+    /// Checks the request log of test clients that have stopped, and records the result.
     pub(super) fn finish_history(&mut self, history: &History) {
         let CheckResults { violations, undecided } = self.verify_history(history);
         self.history_violations.extend(violations);

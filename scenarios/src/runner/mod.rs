@@ -189,7 +189,7 @@ struct ScenarioRun<'a> {
     unchecked_faults: Vec<String>,
     status_at_violation: Option<Vec<String>>,
     step_began: Duration,
-    /// Sequence number of the current client history. It grows each time the clients start a new one.
+    /// The sequence number of the test clients' current request log. They start a new log after a restore, for example.
     histories: u32,
     /// Number of drills (restore tests) that passed.
     drills: u64,
@@ -341,7 +341,7 @@ impl ScenarioRun<'_> {
         self.watcher = watches.then(|| self.user.start_key_watcher());
     }
 
-    /// Starts the client workload, if the scenario has one. `history` is the sequence number of its history.
+    /// Starts the test clients, if the scenario has traffic. `history` is the sequence number of their request log.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
             self.user.start_traffic(TrafficRates { puts, reads, per: self.per, keys, history })

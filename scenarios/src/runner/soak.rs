@@ -17,15 +17,15 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// An idle soak run puts the simulated network in a fast mode that cannot inject faults. The network returns to normal
-/// mode at least this long before the next generated step begins.
+/// How long before the next step of a soak run the simulated network leaves its idle mode. That mode is faster, but
+/// cannot inject faults.
 const IDLE_EXIT_MARGIN: Duration = Duration::from_secs(10);
 
 /// Longest time that a soak run idles before it checks the client history and starts a new one.
 const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
 
 impl ScenarioRun<'_> {
-    /// Runs the scenario's steps, then episodes until the soak duration has elapsed.
+    /// Runs the scenario's own steps, then randomly generated steps until the soak duration has elapsed.
     pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> StepResult {
         self.run_all_steps().await?;
         let mut episodes = soak.episodes.of(&self.scenario.cluster);

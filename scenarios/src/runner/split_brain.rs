@@ -12,9 +12,8 @@ use chaos::Observation;
 pub(super) struct SplitBrainDetector {
     /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
     of: Option<String>,
-    /// For each pod UID, the member's applied index when its member list last included other members. If the member
-    /// later lists only itself and has a lower index, that is split brain. A quorum recovery also lowers the index, but
-    /// is not mistaken for split brain because it runs in a new pod, with a new UID.
+    /// Each member's applied index when it last listed other members. A lower index with no peers means split brain.
+    /// The key is the pod UID, so a quorum recovery, which lowers the index in a new pod, does not count.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
     found: BTreeSet<u64>,

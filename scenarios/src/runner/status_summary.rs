@@ -6,7 +6,7 @@ use chaos::observation::Condition;
 
 use super::ScenarioRun;
 
-/// Timeout for listing events. The API server may be the reason why the run failed.
+/// Timeout for listing events for a failure report, because the API server may be down when a run fails.
 const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const MAX_REPORTED_EVENTS: usize = 3;
@@ -52,7 +52,7 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 }
 
 impl ScenarioRun<'_> {
-    /// Returns the unhealthy conditions and recent warning events. After a violation, returns those saved at that time.
+    /// Returns the unhealthy conditions and recent warning events, as of the invariant violation if there was one.
     pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(summary) = &self.status_at_violation {
             return summary.clone();

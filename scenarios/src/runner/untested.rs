@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks `expectation`. If it passes, all earlier faults count as tested, unless the expectation is `NoViolation`.
-    /// That one passes without waiting, possibly before the faults have had any effect.
+    /// Checks `expectation`, and marks all earlier faults as tested if it passes. `NoViolation` marks none, because it
+    /// passes without waiting for the faults to take effect.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {

@@ -19,7 +19,7 @@ pub struct SentenceMismatch {
     pub expected: Vec<String>,
     /// The keywords that are valid at that position, for "did you mean" suggestions.
     pub literals: Vec<&'static str>,
-    /// The parse error, if the word is an invalid value for a slot.
+    /// The parse error, if the word is an invalid value for a placeholder such as `<size>`.
     pub reason: Option<String>,
 }
 
@@ -137,8 +137,8 @@ fn match_sentence(
     Ok(values)
 }
 
-/// Builds the error for an invalid value of the placeholder `slot`. The error normally points to `words[at]`. If that
-/// word correctly begins a two-word member target, as `the` begins `the leader`, the error points to the second word.
+/// Builds the error for an invalid value of the placeholder `slot`, pointing at `words[at]`. For a two-word target
+/// whose first word is valid, such as `the boss`, the error points at the second word.
 fn invalid_placeholder_error(
     slot: &str,
     words: &[Word],

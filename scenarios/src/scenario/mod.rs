@@ -132,7 +132,7 @@ pub enum Action {
 pub enum Expectation {
     /// The cluster reaches exactly `count` healthy voters, and all members and the status agree on that.
     Members { count: u32, within: Span },
-    /// The cluster keeps `count` members for `lasting`, without any pod or membership change.
+    /// The cluster keeps `count` members for the given duration, without any pod or membership change.
     Stays { count: u32, lasting: Span },
     /// The second EtcdCluster reaches exactly `count` healthy voters.
     Beside { count: u32, within: Span },
@@ -140,7 +140,7 @@ pub enum Expectation {
     NothingLeft { within: Span },
     /// The EtcdCluster and all its objects except its volumes are deleted.
     OnlyVolumesLeft { within: Span },
-    /// The status condition `kind` has the value `holds`.
+    /// The status condition of type `kind` is `True` if `holds` is true, and `False` otherwise.
     Condition { kind: Condition, holds: bool, within: Span },
     /// A condition's reason or message contains `text`.
     StatusNames { text: String, within: Span },

@@ -1,4 +1,4 @@
-//! Run options in a scenario file: the seed, a planted bug and a known-failure marker. The command line overrides them.
+//! Run options in a scenario file: the seed, a bug to inject and `known to fail`. The command line overrides them.
 
 use std::fmt;
 

@@ -33,7 +33,7 @@ use crate::{
     },
 };
 
-/// The share of seeds that check safety only. They end without waiting for the cluster to recover.
+/// The fraction of generated scenarios that check only invariants, and end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
 /// The fraction of seeds that use only a few operations, on one or two spec fields. Some states are reached only by two
@@ -166,8 +166,8 @@ impl UnscriptedGenerator {
         self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
     }
 
-    /// Appends a random wait before the next operation. Most waits are short, so that operations overlap. A few are
-    /// long enough for the operator's one-minute and five-minute timeouts to expire.
+    /// Appends a random wait before the next operation. Most waits are short, so that operations overlap. A few last
+    /// minutes, to reach what the operator does only after it has waited for one or five minutes.
     fn push_random_wait(&mut self) {
         let millis = match self.random.random_range(0..100) {
             _ if self.hurried > 0 => self.random.random_range(1..40) * 100,

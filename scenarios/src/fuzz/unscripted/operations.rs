@@ -23,7 +23,7 @@ enum RandomOperationKind {
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static AnnotationEntry),
-    /// An action from `inputs/table.yaml`: alternative scenario lines that perform it, and the spec fields it requires.
+    /// A user action from `inputs/table.yaml`, as `(scenario lines to pick one from, spec fields that must be set)`.
     Other(&'static [String], &'static [String]),
     Fault,
     /// A fault that destroys the data of one, most or all members at once.

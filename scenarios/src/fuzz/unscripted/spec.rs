@@ -13,8 +13,8 @@ use crate::{
 
 type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 
-/// Returns the probability that `field` is set in the initial spec rather than by a later edit. A `latent` field needs
-/// time to have an effect, so it is usually set at the start. Other fields are more often set later, to test a rollout.
+/// Returns the probability that `field` is set in the initial spec, not by a later edit. Fields with a delayed effect,
+/// such as a backup schedule, are usually set initially. Others are more often set later, to test a rollout.
 fn set_at_creation_probability(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
@@ -23,8 +23,8 @@ fn set_at_creation_probability(field: &SpecFieldInputs) -> f64 {
 /// reached, unless the scenario may edit only a few fields.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// Added to each field's probability to get its weight when a random edit picks a field. Without it, rarely used fields
-/// such as labels would almost never be edited. They are still edited less often than `size`.
+/// The minimum weight of a spec field when a random edit picks one; the field's own probability is added to it. Without
+/// this minimum, rarely used fields such as labels would almost never be edited.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
@@ -156,7 +156,7 @@ impl SpecGenerator {
         })
     }
 
-    /// Returns a patch that reverts the last edit, or `None` if that is not allowed, e.g. for a permanent field.
+    /// Returns a patch that reverts the last edit, or `None` if reverting is not allowed, as for an immutable field.
     pub(super) fn undo_last_edit(&mut self) -> Option<YamlFlowMapping> {
         let previous = self.previous.clone();
         self.apply_change(|spec| _ = spec.accept_if_allowed(previous, WhenSettable::Always))
@@ -255,7 +255,7 @@ impl SpecGenerator {
         is_accepted
     }
 
-    /// Whether the user may change the spec to `candidate` at the point `when` in the cluster's lifecycle.
+    /// Whether `candidate` is an allowed next spec. `when` says whether the cluster is created, recreated or edited.
     fn is_change_allowed(&self, candidate: &Value, when: WhenSettable) -> bool {
         let may_change = |(path, field): (&String, &SpecFieldInputs)| {
             let (before, after) =

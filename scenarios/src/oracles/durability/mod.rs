@@ -25,7 +25,7 @@ pub(crate) struct DataLineage {
     pub(crate) uid: String,
     pub(crate) cluster_id: String,
     pub(crate) recoveries: u64,
-    /// When a restore or quorum recovery began this history of the data; `None` if the cluster has had neither.
+    /// The time of the restore or quorum recovery that produced the current data; `None` if there was neither.
     pub(crate) since: Option<Timestamp>,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct MinSurvivingRevision {
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveryRequest {
     kind: RecoveryRequestKind,
-    /// The value of the requesting annotation, or a description if there is no annotation.
+    /// Identifies the request in violation messages: the value of its annotation, or else a short description.
     value: String,
     floor: Option<MinSurvivingRevision>,
     made_in: DataLineage,
@@ -166,14 +166,14 @@ impl RecoveryRequests {
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
-    /// Drops each request's minimum revision, which is the revision up to which writes must survive the recovery.
-    /// Called when a fault destroys data, because the fault may have destroyed the last copy of those writes.
+    /// Lets every recorded request lose any write, by dropping the revision that its recovery had to reach. Called when
+    /// a fault destroys data, because the fault may have destroyed the last copy of that revision.
     pub(crate) fn clear_min_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or carried out, based on `seen`. A request that was carried out stays in the list
-    /// until the next acknowledged write. Any data loss is detected only then, and the request is needed to excuse it.
+    /// Marks requests as rejected or carried out, based on `seen`. A finished request is kept until the next write is
+    /// acknowledged, because only that write reveals the data loss that the request permits.
     pub(crate) fn update_request_states(&mut self, seen: &RecoveryObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = seen.restore != Some(&request.value);

@@ -55,7 +55,7 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first skipped action or fault that is central to the scenario, that is, anything but a manual object edit.
+    /// The first skipped action or fault that the scenario is meant to test. Manual edits of objects do not count.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,
@@ -187,7 +187,8 @@ pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<I
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether the scenario line `sentence`, in its current or old wording, starts with an entry of `adapter.cannot`.
+/// Whether the adapter lists the scenario line `sentence` as unsupported. An entry of `adapter.cannot` matches the
+/// start of the line, in its current or older wording.
 fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
     let older = to_older_syntax(sentence);
     let mut wordings = older.as_deref().into_iter().chain([sentence]);
@@ -200,7 +201,7 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
     words.all(|word| sentence.next().is_some_and(|it| it.eq_ignore_ascii_case(word)))
 }
 
-/// Returns the first entry of `adapter.cannot` (the unsupported scenario lines) that no valid line could match.
+/// Finds a likely typo in the adapter's list of unsupported lines: an entry that matches no valid scenario line.
 #[must_use]
 pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {

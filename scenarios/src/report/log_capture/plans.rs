@@ -57,7 +57,7 @@ pub struct LoggedPlan {
 /// The plans that the operator logged between two observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlans {
-    /// The last plan logged before those in `new`. The operator may still have been executing it in this interval.
+    /// The last plan logged before the earlier observation. The operator may have kept executing it afterwards.
     pub previous: Option<LoggedPlan>,
     /// The plans logged between the two observations, oldest first.
     pub new: Vec<LoggedPlan>,
@@ -75,7 +75,7 @@ impl LoggedPlans {
         self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
     }
 
-    /// Returns the plans that the operator followed in this interval: `new`, or `previous` if `new` is empty.
+    /// Returns the plans in effect between the two observations: the newly logged ones, or else the last earlier plan.
     #[must_use]
     pub fn plans_in_effect(&self) -> &[LoggedPlan] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }

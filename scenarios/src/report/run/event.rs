@@ -64,7 +64,7 @@ pub enum MarkerKind {
 pub struct Episode {
     /// Sequence number, starting at 1.
     pub number: u32,
-    /// The desired cluster spec before the episode.
+    /// The desired cluster spec before this generated step runs.
     pub cluster: Cluster,
     pub step: Step,
 }

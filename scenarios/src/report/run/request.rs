@@ -42,7 +42,7 @@ pub struct RunRequest {
     pub seed: u64,
     pub keep_trace: bool,
     pub keep_histories: bool,
-    /// Limits the linearizability search. A run that exhausts it is undecided.
+    /// The work limit of the linearizability check. If the check reaches it, the verdict is `Undecided`.
     pub check_budget: SearchBudget,
     /// The deliberate bug to inject into the operator, if any.
     pub planted: Option<&'static PlantedBug>,

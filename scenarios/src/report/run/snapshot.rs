@@ -13,7 +13,8 @@ pub struct ClusterSnapshot {
     pub at: Duration,
     /// The role of each pod, by name.
     pub pods: BTreeMap<String, PodRole>,
-    /// Responsive voters minus the quorum size, or `None` if the membership is unknown.
+    /// How many more voters can fail before quorum is lost; negative if it is lost. `None` if the membership is
+    /// unknown.
     pub margin: Option<i64>,
     pub wanted: u32,
     /// Number of ready members according to the status.

@@ -139,8 +139,8 @@ impl ScenarioRun<'_> {
             .min_revision_from_user_target(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// Returns `revision`, the user's restore target, as the revision up to which all writes must survive the restore.
-    /// Returns `None` after a quorum recovery: etcd then reuses revision numbers, so they no longer identify writes.
+    /// Returns the requirement that a restore to `revision` keeps every write up to that revision. Returns `None` if
+    /// the cluster has had a quorum recovery: etcd then reuses revision numbers, so they no longer identify writes.
     fn min_revision_from_user_target(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })

@@ -42,7 +42,7 @@ pub(in crate::runner) struct OracleState {
     pub(super) newest_release: Option<(u16, u16)>,
     /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
     pub(super) is_finished: bool,
-    /// Whether the last attempt to create the cluster was rejected, in a run where a fault had installed an older CRD.
+    /// Whether the API server rejected the last attempt to create the cluster after a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
 }
 
@@ -128,8 +128,8 @@ impl OracleState {
     }
 }
 
-/// Reads the UID, etcd cluster ID and recovery count from the EtcdCluster `object`, and compares them with `before`.
-/// The same UID with a new ID or count means a restore or quorum recovery. The result's `since` is then `now`.
+/// Identifies the data that the EtcdCluster `object` holds, by UID, etcd cluster ID and recovery count. If only the ID
+/// or the count differs from `before`, a restore or quorum recovery has happened, and `now` is recorded as its time.
 fn data_lineage_from_status(
     object: &Value,
     before: &DataLineage,

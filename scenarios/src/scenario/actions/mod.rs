@@ -38,13 +38,14 @@ use crate::{
 /// The syntax, validation and implementation of one kind of user action.
 #[derive(Debug)]
 pub struct ActionDefinition {
-    /// The sentence pattern, with a `<slot>` for each argument.
+    /// The syntax of the scenario line, with a placeholder for each argument, such as `scale to <size>`.
     pub words: &'static str,
     /// An alternative sentence pattern that also parses. The printer always uses `words`.
     pub also: Option<&'static str>,
     /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,
-    /// Checks that the action is valid in the state that the scenario's earlier lines lead to, then updates that state.
+    /// Checks at parse time that the action may follow the scenario's earlier lines, and records its effect in the
+    /// state.
     ///
     /// # Errors
     ///
@@ -127,7 +128,7 @@ impl UserAction {
         self.row.words == definition.words
     }
 
-    /// Returns the numeric argument. The parser guarantees that every slot has a value.
+    /// Returns the numeric argument, such as 5 in `scale to 5`. The parser rejects a line that lacks its argument.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.find_argument(|it| if let SlotValue::Number(it) = it { Some(*it) } else { None })
