@@ -105,8 +105,8 @@ impl Worker {
     pub fn run_task(
         &mut self,
         task: &WorkerTask,
-        limit: Duration,
-        is_unwanted: impl Fn() -> bool,
+        timeout: Duration,
+        is_cancelled: impl Fn() -> bool,
     ) -> Result<TaskResult, WorkerError> {
         use RecvTimeoutError::{Disconnected, Timeout};
         let line = serde_json::to_string(task).map_err(|_| WorkerError::Dead)?;
@@ -116,9 +116,9 @@ impl Worker {
             match self.lines.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => return serde_json::from_str(&line).map_err(|_| WorkerError::Dead),
                 Err(Disconnected) => return Err(WorkerError::Dead),
-                Err(Timeout) if is_unwanted() => return Err(WorkerError::Unwanted),
-                Err(Timeout) if real_monotonic_time() - began > limit => {
-                    return Err(WorkerError::Late(limit.as_secs()));
+                Err(Timeout) if is_cancelled() => return Err(WorkerError::Unwanted),
+                Err(Timeout) if real_monotonic_time() - began > timeout => {
+                    return Err(WorkerError::Late(timeout.as_secs()));
                 }
                 Err(Timeout) => {}
             }

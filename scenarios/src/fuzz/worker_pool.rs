@@ -43,7 +43,7 @@ impl WorkerPool {
     pub fn run(
         &self,
         tasks: impl Iterator<Item = WorkerTask> + Send,
-        is_over: impl Fn() -> bool,
+        should_stop: impl Fn() -> bool,
         mut on_result: impl FnMut(TaskResult) -> bool,
     ) -> io::Result<()> {
         let (tasks, over) = (Mutex::new(tasks), AtomicBool::new(false));
@@ -54,7 +54,7 @@ impl WorkerPool {
             };
             let workers: Vec<_> = vec![sender; self.jobs as usize].into_iter().map(spawn).collect();
             let mut continues = true;
-            while continues && !is_over() {
+            while continues && !should_stop() {
                 match receiver.recv_timeout(POLL_INTERVAL) {
                     Ok(answer) => continues = on_result(answer),
                     Err(RecvTimeoutError::Timeout) => {}
@@ -75,15 +75,15 @@ impl WorkerPool {
     fn run_worker_loop(
         &self,
         tasks: &Mutex<impl Iterator<Item = WorkerTask>>,
-        over: &AtomicBool,
+        is_stopped: &AtomicBool,
         sender: mpsc::Sender<TaskResult>,
     ) -> io::Result<()> {
         let mut worker = None;
-        while !over.load(Ordering::Relaxed) {
+        while !is_stopped.load(Ordering::Relaxed) {
             let next = tasks.lock().next();
             let Some(task) = next else { break };
             let mut running = worker.take().map_or_else(|| Worker::spawn(&self.arguments), Ok)?;
-            let answer = running.run_task(&task, self.limit, || over.load(Ordering::Relaxed));
+            let answer = running.run_task(&task, self.limit, || is_stopped.load(Ordering::Relaxed));
             if answer.is_ok() {
                 worker = Some(running);
             }

@@ -43,7 +43,7 @@ pub enum Verdict {
 }
 
 /// Failure reason under `--strict` for a run in which no client write was acknowledged.
-const NO_WRITE_REASON: &str = "no write was acknowledged to the test clients, so the checks for \
+const NO_ACKNOWLEDGED_WRITE_MESSAGE: &str = "no write was acknowledged to the test clients, so the checks for \
      lost data tested nothing";
 
 /// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
@@ -186,7 +186,7 @@ impl Report {
     /// Returns one line for each [`UntestedFault`], plus one if clients ran but no write was acknowledged.
     pub(crate) fn untested_reasons(&self) -> Vec<String> {
         let no_write =
-            self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_WRITE_REASON.to_owned());
+            self.traffic.filter(|it| it.acknowledged == 0).map(|_| NO_ACKNOWLEDGED_WRITE_MESSAGE.to_owned());
         self.untested.iter().map(ToString::to_string).chain(no_write).collect()
     }
 
@@ -201,7 +201,7 @@ impl Report {
 
 /// Returns the lines that explain a failure: each violated invariant with its count, followed by `status_lines`.
 #[must_use]
-pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String> {
+pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for (index, violation) in violations.iter().enumerate() {
         let is_alike = |other: &&Violation| other.invariant == violation.invariant;
@@ -217,7 +217,7 @@ pub fn explain_failure(violations: &[Violation], said: &[String]) -> Vec<String>
         };
         lines.push(format!("rule: {}{again}", violation.describe_invariant()));
     }
-    lines.extend(said.iter().cloned());
+    lines.extend(status_lines.iter().cloned());
     lines
 }
 

@@ -70,8 +70,8 @@ impl ScenarioRun<'_> {
 }
 
 /// Fails the run with a safety violation if there is a `mismatch`, which says how the data differs from `expectation`.
-pub(super) fn fail_on_mismatch(expectation: &Expectation, wrong: Option<String>) -> StepResult {
-    let Some(what) = wrong else { return Ok(()) };
+pub(super) fn fail_on_mismatch(expectation: &Expectation, mismatch: Option<String>) -> StepResult {
+    let Some(what) = mismatch else { return Ok(()) };
     let reason = format!("`{expectation}` does not hold: {what}");
     Err(RunFailure::new(Verdict::Safety, reason))
 }

@@ -49,7 +49,7 @@ impl ScenarioRun<'_> {
         match expectation {
             Members { count, within } => {
                 let settled = |observed: &Observation| observed.check_converged(*count);
-                self.wait_for(expectation, within.duration(), settled).await
+                self.wait_until_observed(expectation, within.duration(), settled).await
             }
             Stays { count, lasting } => {
                 self.check_stays_stable(expectation, *count, *lasting).await
@@ -66,7 +66,7 @@ impl ScenarioRun<'_> {
                     }
                     check_condition(observed, kind.type_name(), *holds)
                 };
-                self.wait_for(expectation, within.duration(), reported).await
+                self.wait_until_observed(expectation, within.duration(), reported).await
             }
             Tenant { admitted, within } => {
                 let lacks = async |user: &User| user.check_etcd_user_access(*admitted).await;
@@ -82,7 +82,7 @@ impl ScenarioRun<'_> {
             Drilled { within } => self.wait_for_drill(expectation, *within).await,
             StatusNames { text, within } => {
                 let named = |observed: &Observation| check_status_mentions(observed, text);
-                self.wait_for(expectation, within.duration(), named).await
+                self.wait_until_observed(expectation, within.duration(), named).await
             }
             Oracle { oracle, .. } => self.check_oracle_expectation(expectation, oracle).await,
             FailedRequests { most } => self.check_failed_requests(expectation, *most),
@@ -120,20 +120,20 @@ impl ScenarioRun<'_> {
             };
             Err(format!("{missing}; {}", describe_conditions(observed)))
         };
-        self.wait_for(expectation, within.duration(), another).await
+        self.wait_until_observed(expectation, within.duration(), another).await
     }
 
-    async fn wait_for(
+    async fn wait_until_observed(
         &mut self,
         expectation: &Expectation,
         within: Duration,
-        mut come_true: impl FnMut(&Observation) -> Result<(), String>,
+        mut check_met: impl FnMut(&Observation) -> Result<(), String>,
     ) -> StepResult {
         let deadline = self.user.elapsed() + within;
         loop {
             self.observe().await?;
             let unobserved = Err("the cluster has not been observed yet".to_owned());
-            let seen = self.last.as_ref().map_or(unobserved, &mut come_true);
+            let seen = self.last.as_ref().map_or(unobserved, &mut check_met);
             let Err(missing) = seen else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
@@ -159,12 +159,12 @@ impl ScenarioRun<'_> {
         &mut self,
         expectation: &Expectation,
         within: Span,
-        lacks: impl AsyncFn(&User) -> Result<Option<String>, WorldOperationError>,
+        find_unmet: impl AsyncFn(&User) -> Result<Option<String>, WorldOperationError>,
     ) -> StepResult {
         let deadline = self.user.elapsed() + within.duration();
         loop {
             self.observe().await?;
-            let missing = self.with_api_retries(async |user, _| lacks(user).await);
+            let missing = self.with_api_retries(async |user, _| find_unmet(user).await);
             let Some(missing) = missing.await? else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
         }
@@ -179,7 +179,7 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
-            return Err(never_met_failure(expectation, &missing));
+            return Err(expectation_timeout_failure(expectation, &missing));
         }
         (self.emit)(RunEvent::Waiting { at, missing });
         self.advance_time(deadline - at).await
@@ -204,12 +204,12 @@ impl ScenarioRun<'_> {
             excused |= observed.check_members_agree(count).is_err();
             if !excused {
                 let settled = observed.check_converged(count);
-                settled.map_err(|missing| no_longer_holds_failure(expectation, &missing))?;
+                settled.map_err(|missing| expectation_broken_failure(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
         let settled = |observed: &Observation| observed.check_converged(count);
-        self.wait_for(expectation, REELECTION_GRACE_PERIOD, settled).await
+        self.wait_until_observed(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
     /// Checks that the cluster keeps `count` healthy members for `duration`, with no pod or member changes and an idle
@@ -218,17 +218,17 @@ impl ScenarioRun<'_> {
         &mut self,
         expectation: &Expectation,
         count: u32,
-        lasting: Span,
+        duration: Span,
     ) -> StepResult {
         if !self.has_converged {
             let converged = |observation: &Observation| observation.check_converged(count);
-            self.wait_for(expectation, CREATION_TIMEOUT, converged).await?;
+            self.wait_until_observed(expectation, CREATION_TIMEOUT, converged).await?;
         }
         self.wait_for_fault_recovery(expectation, count).await?;
         let began = self.user.elapsed();
         let seen = self.faults.last_fault_end().map(|over| over + WATCH_RECONNECT_PERIOD);
         let rests = (began + CLEANUP_GRACE_PERIOD).max(seen.unwrap_or_default());
-        let end = (began + lasting.duration())
+        let end = (began + duration.duration())
             .max(seen.map_or(began, |seen| seen + MIN_IDLE_CHECK_PERIOD));
         let mut first: Option<Observation> = None;
         let mut calls = None;
@@ -236,11 +236,11 @@ impl ScenarioRun<'_> {
             self.observe().await?;
             let Some(observed) = &self.last else { continue };
             let converged = observed.check_converged(count);
-            converged.map_err(|missing| no_longer_holds_failure(expectation, &missing))?;
+            converged.map_err(|missing| expectation_broken_failure(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
             if pod_identities(before) != pod_identities(observed) {
                 let what = "a pod or member was replaced or restarted";
-                return Err(no_longer_holds_failure(expectation, what));
+                return Err(expectation_broken_failure(expectation, what));
             }
             let at = self.user.elapsed();
             // An operator with scheduled backups is never idle.
@@ -259,7 +259,7 @@ impl ScenarioRun<'_> {
                     self.findings.is_not_idle |= rest.is_err();
                     return Ok(());
                 }
-                return rest.map_err(|what| no_longer_holds_failure(expectation, &what));
+                return rest.map_err(|what| expectation_broken_failure(expectation, &what));
             }
             let missing = "checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
@@ -293,7 +293,7 @@ impl ScenarioRun<'_> {
             if !volumes_stay {
                 too_much.extend(left.volumes.iter().cloned());
             } else if left.volumes.is_empty() {
-                return Err(no_longer_holds_failure(
+                return Err(expectation_broken_failure(
                     expectation,
                     "the volumes were deleted together with the \
                      cluster",
@@ -319,19 +319,19 @@ impl ScenarioRun<'_> {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
-        Err(no_longer_holds_failure(expectation, &what))
+        Err(expectation_broken_failure(expectation, &what))
     }
 
-    fn check_failed_requests(&self, expectation: &Expectation, most: u32) -> StepResult {
+    fn check_failed_requests(&self, expectation: &Expectation, max_failures: u32) -> StepResult {
         let failed = self.current_history().failed_requests_since(self.step_began);
-        if failed <= most as usize {
+        if failed <= max_failures as usize {
             return Ok(());
         }
-        Err(no_longer_holds_failure(expectation, &format!("{failed} requests failed")))
+        Err(expectation_broken_failure(expectation, &format!("{failed} requests failed")))
     }
 
     async fn check_writes_readable(&mut self, expectation: &Expectation) -> StepResult {
-        let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.per;
+        let deadline = self.user.elapsed() + FIRST_WRITE_TIMEOUT + self.traffic_rate_period;
         while self.current_history().acknowledged_puts().next().is_none() {
             let missing = "not a single write was acknowledged, so there is nothing to read back";
             self.wait_for_next_poll(expectation, deadline, missing.to_owned()).await?;
@@ -359,10 +359,10 @@ fn check_status_is_current(observed: &Observation) -> Result<(), String> {
     is_current.then_some(()).ok_or("the status does not reflect the latest spec yet".to_owned())
 }
 
-fn check_condition(observed: &Observation, kind: &str, holds: bool) -> Result<(), String> {
+fn check_condition(observed: &Observation, kind: &str, expected: bool) -> Result<(), String> {
     let resource = observed.resource.as_ref().ok_or("there is no EtcdCluster")?;
     match resource.condition_status(kind) {
-        Some(reported) if reported == holds => Ok(()),
+        Some(reported) if reported == expected => Ok(()),
         Some(reported) => Err(format!("the status says {kind}={reported}")),
         None => Err(format!("the status condition {kind} is missing or Unknown")),
     }
@@ -394,12 +394,12 @@ fn pod_identities(observed: &Observation) -> Vec<(&str, u32, Option<u64>)> {
     pods.map(|pod| (pod.uid.as_str(), pod.restarts, pod.member.as_ref().map(|it| it.id))).collect()
 }
 
-pub(super) fn never_met_failure(expectation: &Expectation, missing: &str) -> RunFailure {
+pub(super) fn expectation_timeout_failure(expectation: &Expectation, missing: &str) -> RunFailure {
     let reason = format!("`{expectation}` did not come true: {missing}");
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
-fn no_longer_holds_failure(expectation: &Expectation, what: &str) -> RunFailure {
+fn expectation_broken_failure(expectation: &Expectation, what: &str) -> RunFailure {
     RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
 }
 

@@ -161,7 +161,7 @@ impl ScenarioRun<'_> {
         if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
             return Ok(());
         }
-        self.excuse_fault_damage(&fault);
+        self.record_expected_fault_damage(&fault);
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
@@ -231,12 +231,12 @@ impl ScenarioRun<'_> {
     }
 
     /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
-    fn excuse_fault_damage(&mut self, fault: &Fault) {
+    fn record_expected_fault_damage(&mut self, fault: &Fault) {
         if self.scenario.unscripted {
             self.notify_oracles_of_fault(fault);
         }
         if fault.definition().destroys_data {
-            self.destroyed = Some(self.user.elapsed());
+            self.data_destroyed_at = Some(self.user.elapsed());
         }
         if let Some(damage) = fault.definition().damage {
             self.monitor.tolerate_damage(damage);
@@ -260,13 +260,13 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    async fn heal_fault(&mut self, lasting: InjectedFault) -> StepResult {
-        let (fault, victim) = (&lasting.fault, lasting.victim.as_ref());
+    async fn heal_fault(&mut self, injected: InjectedFault) -> StepResult {
+        let (fault, victim) = (&injected.fault, injected.victim.as_ref());
         let now = self.user.elapsed();
         match self.user.heal_fault(fault, victim).await {
             // Retry later: another fault may be blocking the API server.
-            Err(Kubernetes { .. }) if now < lasting.until + self.user.world.patience() => {
-                self.faults.keep_fault_active(lasting);
+            Err(Kubernetes { .. }) if now < injected.until + self.user.world.patience() => {
+                self.faults.keep_fault_active(injected);
             }
             healed => {
                 healed?;

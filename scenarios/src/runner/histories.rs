@@ -69,7 +69,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks the request log of test clients that have stopped, and records the result.
-    pub(super) fn finish_history(&mut self, history: &History) {
+    pub(super) fn check_finished_history(&mut self, history: &History) {
         let CheckResults { violations, undecided } = self.verify_history(history);
         self.history_violations.extend(violations);
         let ended = &mut self.ended_histories;

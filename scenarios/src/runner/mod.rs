@@ -105,25 +105,25 @@ pub async fn run_request(
         summary: HistorySummary::default(),
         last: None,
         split_brain: split_brain::SplitBrainDetector::default(),
-        deleted: None,
-        destroyed: None,
-        resized: None,
+        cluster_deleted_at: None,
+        data_destroyed_at: None,
+        last_resize: None,
         timeline: Vec::new(),
         faults: FaultSchedule::default(),
         untested: Vec::new(),
         unchecked_faults: Vec::new(),
         status_at_violation: None,
         step_began: Duration::ZERO,
-        histories: 0,
+        history_number: 0,
         drills: 0,
         largest_database: 0,
         has_converged: false,
         highest_revision: 0,
         findings: adapter_notes::ThirdPartyOperatorFindings::default(),
-        went_back: 0,
+        allowed_cluster_id_changes: 0,
         situations: BTreeMap::new(),
-        called: CallCounts::default(),
-        per: soak.map_or(Duration::from_secs(1), |soak| soak.per),
+        last_call_counts: CallCounts::default(),
+        traffic_rate_period: soak.map_or(Duration::from_secs(1), |soak| soak.per),
         skips_unsupported: soak.is_some(),
         ends_when_broken: request.ends_when_broken,
         oracles: unscripted::OracleState::default(),
@@ -176,11 +176,11 @@ struct ScenarioRun<'a> {
     last: Option<Observation>,
     split_brain: split_brain::SplitBrainDetector,
     /// When the user last deleted the cluster.
-    deleted: Option<Duration>,
+    cluster_deleted_at: Option<Duration>,
     /// When a fault last destroyed data.
-    destroyed: Option<Duration>,
+    data_destroyed_at: Option<Duration>,
     /// When the user last changed the size, and the previous size.
-    resized: Option<(Duration, u32)>,
+    last_resize: Option<(Duration, u32)>,
     timeline: Vec<TimelineEntry>,
     faults: FaultSchedule,
     /// Faults so far that never triggered or whose effect was never checked.
@@ -190,7 +190,7 @@ struct ScenarioRun<'a> {
     status_at_violation: Option<Vec<String>>,
     step_began: Duration,
     /// The sequence number of the test clients' current request log. They start a new log after a restore, for example.
-    histories: u32,
+    history_number: u32,
     /// Number of drills (restore tests) that passed.
     drills: u64,
     /// Largest database file of any member since the last soak report, in bytes.
@@ -200,12 +200,12 @@ struct ScenarioRun<'a> {
     highest_revision: i64,
     findings: adapter_notes::ThirdPartyOperatorFindings,
     /// How many changes of the etcd cluster ID the checks accept. Each restore allows one more.
-    went_back: u32,
+    allowed_cluster_id_changes: u32,
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
-    called: CallCounts,
+    last_call_counts: CallCounts,
     /// The period that traffic rates refer to: rates are per second, unless a soak run sets a longer period.
-    per: Duration,
+    traffic_rate_period: Duration,
     /// Whether to skip faults that the test environment cannot inject. True for the generated faults of a soak run.
     skips_unsupported: bool,
     ends_when_broken: bool,
@@ -288,11 +288,11 @@ impl ScenarioRun<'_> {
         match action.row.data {
             DataEffect::Ends => {
                 self.stop_traffic().await;
-                self.deleted = Some(self.user.elapsed());
+                self.cluster_deleted_at = Some(self.user.elapsed());
             }
             DataEffect::GoesBack => {
                 self.stop_traffic().await;
-                self.went_back += 1;
+                self.allowed_cluster_id_changes += 1;
             }
             _ => {}
         }
@@ -321,7 +321,7 @@ impl ScenarioRun<'_> {
 
     fn record_resize(&mut self) {
         let before = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
-        self.resized = before.map(|before| (self.user.elapsed(), before.wanted));
+        self.last_resize = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
     fn keeps_volumes(&self) -> bool {
@@ -344,7 +344,7 @@ impl ScenarioRun<'_> {
     /// Starts the test clients, if the scenario has traffic. `history` is the sequence number of their request log.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
-            self.user.start_traffic(TrafficRates { puts, reads, per: self.per, keys, history })
+            self.user.start_traffic(TrafficRates { puts, reads, per: self.traffic_rate_period, keys, history })
         });
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.highest_revision;
@@ -354,8 +354,8 @@ impl ScenarioRun<'_> {
 
     /// Starts the test clients with an empty request log, so that the checks assume nothing about earlier writes.
     fn start_new_history(&mut self) {
-        self.histories += 1;
-        self.start_traffic(self.histories);
+        self.history_number += 1;
+        self.start_traffic(self.history_number);
     }
 
     /// Observes the cluster once, updates the timeline and checks all invariants.
@@ -365,18 +365,18 @@ impl ScenarioRun<'_> {
         }
         let mut observed =
             self.with_api_retries(async |user, cluster| user.observe(cluster).await).await?;
-        observed.deleted = self.deleted;
-        observed.destroyed = self.destroyed;
-        observed.resized = self.resized;
-        observed.went_back = self.went_back;
+        observed.deleted = self.cluster_deleted_at;
+        observed.destroyed = self.data_destroyed_at;
+        observed.resized = self.last_resize;
+        observed.went_back = self.allowed_cluster_id_changes;
         let split_brains = self.split_brain.hide_split_brain_member_lists(&mut observed);
         self.add_changes_to_timeline(&observed, split_brains);
         let databases = observed.member_statuses().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
         let calls = self.user.world.calls();
-        let made = calls.as_ref().map(|now| now.increase_since(&self.called));
+        let made = calls.as_ref().map(|now| now.increase_since(&self.last_call_counts));
         let snapshot = ClusterSnapshot::from_observation(&observed, made.as_ref());
-        self.called = calls.unwrap_or_default();
+        self.last_call_counts = calls.unwrap_or_default();
         (self.emit)(RunEvent::Looked(Box::new(snapshot)));
         let mut violations = self.monitor.check_observation(&observed);
         if self.scenario.unscripted {
@@ -386,7 +386,7 @@ impl ScenarioRun<'_> {
         for violation in violations {
             self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
             let what = format!("VIOLATION {violation}");
-            self.log_timeline_at(observed.at, TimelineEntrySource::Violation, what);
+            self.add_timeline_entry_at(observed.at, TimelineEntrySource::Violation, what);
         }
         self.findings.ready.judge(&observed);
         let ready = observed.resource.as_ref().map(|it| it.ready).filter(|it| *it > 0);
@@ -417,14 +417,14 @@ impl ScenarioRun<'_> {
         let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
         let split_brains = split_brains.into_iter().map(|what| (TimelineEntrySource::Other, what));
         for (kind, what) in changes.into_iter().chain(split_brains) {
-            self.log_timeline_at(observed.at, kind, what);
+            self.add_timeline_entry_at(observed.at, kind, what);
         }
         let (before, now) =
             (self.last.as_ref().and_then(last_passed_drill_time), last_passed_drill_time(observed));
         if now.is_some() && now != before {
             self.drills += 1;
             let what = "status: a drill (restore test) has passed".to_owned();
-            self.log_timeline_at(observed.at, TimelineEntrySource::Status, what);
+            self.add_timeline_entry_at(observed.at, TimelineEntrySource::Status, what);
         }
     }
 
@@ -433,10 +433,10 @@ impl ScenarioRun<'_> {
     }
 
     fn add_timeline_entry(&mut self, kind: TimelineEntrySource, what: String) {
-        self.log_timeline_at(self.user.elapsed(), kind, what);
+        self.add_timeline_entry_at(self.user.elapsed(), kind, what);
     }
 
-    fn log_timeline_at(&mut self, at: Duration, kind: TimelineEntrySource, what: String) {
+    fn add_timeline_entry_at(&mut self, at: Duration, kind: TimelineEntrySource, what: String) {
         let entry = TimelineEntry { at, what, kind };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));
@@ -446,7 +446,7 @@ impl ScenarioRun<'_> {
         let Some(mut traffic) = self.traffic.take() else { return };
         traffic.stop().await;
         let history = traffic.history();
-        self.finish_history(&history);
+        self.check_finished_history(&history);
         self.highest_revision = history.highest_revision();
         self.summary = self.summary.merge(history.summary(self.user.elapsed()));
     }

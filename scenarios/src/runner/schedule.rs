@@ -152,8 +152,8 @@ impl FaultSchedule {
         moved.collect()
     }
 
-    pub fn keep_fault_active(&mut self, lasting: InjectedFault) {
-        self.lasting.push(lasting);
+    pub fn keep_fault_active(&mut self, injected: InjectedFault) {
+        self.lasting.push(injected);
     }
 
     pub fn record_end(&mut self, victim: Option<&FaultVictim>, now: Duration) {
@@ -172,10 +172,10 @@ impl FaultSchedule {
     }
 
     #[must_use]
-    pub fn faults_younger_than(&self, least: Duration, now: Duration) -> Vec<String> {
+    pub fn faults_younger_than(&self, age: Duration, now: Duration) -> Vec<String> {
         // Exclude faults that wait for an API call, which have no duration.
         let young = self.lasting.iter().filter(|it| it.fault.trigger_call().is_none());
-        let young = young.filter(|it| now.saturating_sub(it.began) < least);
+        let young = young.filter(|it| now.saturating_sub(it.began) < age);
         young.map(|it| it.fault.to_string()).collect()
     }
 
@@ -222,17 +222,17 @@ fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Optio
 
 /// Returns the next occurrence of a repeating fault that has just fired, if any.
 fn next_occurrence(
-    came: ScheduledFault,
+    fired: ScheduledFault,
     now: Duration,
 ) -> Option<(FaultStartCondition, ScheduledFault)> {
-    let FaultTrigger::Every(span, times) = came.trigger else { return None };
+    let FaultTrigger::Every(span, times) = fired.trigger else { return None };
     let at = now + span.duration();
     let trigger = match times {
-        None => return Some((FaultStartCondition::Again(at), came)),
+        None => return Some((FaultStartCondition::Again(at), fired)),
         Some(0 | 1) => return None,
         Some(times) => FaultTrigger::Every(span, Some(times - 1)),
     };
-    Some((FaultStartCondition::At(at), ScheduledFault { trigger, ..came }))
+    Some((FaultStartCondition::At(at), ScheduledFault { trigger, ..fired }))
 }
 
 #[cfg(test)]

@@ -19,17 +19,17 @@ const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long before the next step of a soak run the simulated network leaves its idle mode. That mode is faster, but
 /// cannot inject faults.
-const IDLE_EXIT_MARGIN: Duration = Duration::from_secs(10);
+const NETWORK_WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
 
 /// Longest time that a soak run idles before it checks the client history and starts a new one.
-const MAX_HISTORY_PERIOD: Duration = Duration::from_secs(3600);
+const MAX_HISTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 impl ScenarioRun<'_> {
     /// Runs the scenario's own steps, then randomly generated steps until the soak duration has elapsed.
     pub(super) async fn run_soak(&mut self, soak: &SoakConfig) -> StepResult {
         self.run_all_steps().await?;
         let mut episodes = soak.episodes.of(&self.scenario.cluster);
-        let page = soak.report_every.min(MAX_HISTORY_PERIOD);
+        let page = soak.report_every.min(MAX_HISTORY_CHECK_INTERVAL);
         let mut played = 0;
         for number in 1_u32.. {
             let began = self.user.elapsed();
@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
-            let rests = left > IDLE_EXIT_MARGIN + IDLE_OBSERVE_INTERVAL
+            let rests = left > NETWORK_WAKE_UP_PERIOD + IDLE_OBSERVE_INTERVAL
                 && self.faults.next_event_time().is_none();
             self.user.set_fault_free(rests);
             self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;
@@ -83,7 +83,7 @@ impl ScenarioRun<'_> {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
         }
         self.ended_histories.fail_if_undecided()?;
-        if let Err(why) = self.user.delete_keys_of_client_history(self.histories).await {
+        if let Err(why) = self.user.delete_keys_of_client_history(self.history_number).await {
             self.add_timeline_note(format!(
                 "failed to delete the keys that the test clients wrote earlier in the \
                  soak run: {why}"

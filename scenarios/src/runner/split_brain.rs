@@ -11,12 +11,12 @@ use chaos::Observation;
 #[derive(Default)]
 pub(super) struct SplitBrainDetector {
     /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
-    of: Option<String>,
+    cluster_uid: Option<String>,
     /// Each member's applied index when it last listed other members. A lower index with no peers means split brain.
     /// The key is the pod UID, so a quorum recovery, which lowers the index in a new pod, does not count.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
-    found: BTreeSet<u64>,
+    split_members: BTreeSet<u64>,
 }
 
 impl SplitBrainDetector {
@@ -27,8 +27,8 @@ impl SplitBrainDetector {
         observed: &mut Observation,
     ) -> Vec<String> {
         let of = observed.resource.as_ref().map(|it| &it.uid);
-        if self.of.as_ref() != of {
-            *self = Self { of: of.cloned(), ..Self::default() };
+        if self.cluster_uid.as_ref() != of {
+            *self = Self { cluster_uid: of.cloned(), ..Self::default() };
         }
         self.applied_with_peers.retain(|uid, _| observed.pods.iter().any(|pod| pod.uid == *uid));
         let mut messages = Vec::new();
@@ -37,17 +37,17 @@ impl SplitBrainDetector {
             let Some(list) = &member.list else { continue };
             if list.members.len() > 1 {
                 self.applied_with_peers.insert(pod.uid.clone(), member.applied);
-                self.found.remove(&member.id);
+                self.split_members.remove(&member.id);
             } else if member.is_leader() {
                 let before = self.applied_with_peers.remove(&pod.uid);
-                if before > Some(member.applied) && self.found.insert(member.id) {
+                if before > Some(member.applied) && self.split_members.insert(member.id) {
                     messages.push(format!(
                         "etcd: member {} bootstrapped an empty cluster of its own (split brain)",
                         pod.name
                     ));
                 }
             }
-            if self.found.contains(&member.id) {
+            if self.split_members.contains(&member.id) {
                 member.list = None;
             }
         }

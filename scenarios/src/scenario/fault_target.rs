@@ -68,7 +68,7 @@ impl FaultTargetValidator {
 }
 
 /// Returns an error message if a scenario line that injects a fault names a pod that is not in `cluster`.
-pub(super) fn wrong_cluster_pod_error(words: &[Word], cluster: &str) -> Option<String> {
+pub(super) fn describe_pod_of_other_cluster(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::parse_pod_name);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
     Some(format!(

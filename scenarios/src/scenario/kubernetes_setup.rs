@@ -20,10 +20,10 @@ pub struct KubernetesSetup {
     pub environment: Environment,
 }
 
-/// Returns the scenario line that declares the volume topology `reach`, or `None` for the default, which needs no line.
+/// Returns the scenario line that declares `topology`, or `None` for the default, which needs no line.
 #[must_use]
-pub fn volume_topology_sentence(reach: VolumeTopology) -> Option<&'static str> {
-    match reach {
+pub fn volume_topology_sentence(topology: VolumeTopology) -> Option<&'static str> {
+    match topology {
         VolumeTopology::Everywhere => None,
         VolumeTopology::Node => Some("volumes are node-local"),
         VolumeTopology::Zone => Some("volumes in zones"),

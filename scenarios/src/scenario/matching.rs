@@ -62,14 +62,14 @@ fn match_first_sentence(
                     return Ok(statement);
                 }
             }
-            Err(mismatch) => best = later_or_merged_mismatch(best, mismatch),
+            Err(mismatch) => best = furthest_mismatch(best, mismatch),
         }
     }
     Err(best)
 }
 
 /// Returns the parse error that occurs later in the line. Errors at the same word are merged into one.
-fn later_or_merged_mismatch(
+fn furthest_mismatch(
     mut best: SentenceMismatch,
     other: SentenceMismatch,
 ) -> SentenceMismatch {

@@ -83,7 +83,7 @@ struct UnscriptedGenerator {
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
     /// How many of the next waits to shorten to a few seconds, so that operations hit a cluster that is still starting.
-    hurried: u32,
+    short_waits_left: u32,
     /// The kinds of data corruption that faults have caused so far.
     damages: Vec<DamageKind>,
     cluster: Cluster,
@@ -114,7 +114,7 @@ impl UnscriptedGenerator {
         Self {
             is_safety_only: random.random_bool(SAFETY_ONLY_PROBABILITY),
             is_narrow,
-            hurried: match !is_narrow && random.random_bool(0.4) {
+            short_waits_left: match !is_narrow && random.random_bool(0.4) {
                 true => random.random_range(1..=6),
                 false => 0,
             },
@@ -170,7 +170,7 @@ impl UnscriptedGenerator {
     /// minutes, to reach what the operator does only after it has waited for one or five minutes.
     fn push_random_wait(&mut self) {
         let millis = match self.random.random_range(0..100) {
-            _ if self.hurried > 0 => self.random.random_range(1..40) * 100,
+            _ if self.short_waits_left > 0 => self.random.random_range(1..40) * 100,
             0..40 if self.is_narrow => self.random.random_range(30..100) * 1_000,
             0..10 => 0,
             10..25 => self.random.random_range(1..10) * 100,
@@ -178,7 +178,7 @@ impl UnscriptedGenerator {
             65..95 => self.random.random_range(15..100) * 1_000,
             _ => self.random.random_range(10..35) * 10_000,
         };
-        self.hurried = self.hurried.saturating_sub(1);
+        self.short_waits_left = self.short_waits_left.saturating_sub(1);
         self.push_wait(millis);
     }
 }

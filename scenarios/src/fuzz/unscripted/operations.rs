@@ -53,11 +53,11 @@ const INPUT_TABLE_OPERATION_WEIGHT: u32 = 2;
 impl UnscriptedGenerator {
     pub(super) fn push_creation_phase(&mut self) {
         self.create_prerequisites();
-        self.push_creation();
+        self.push_create_cluster();
         self.change_advice_policy();
         match self.prefix {
             Some(prefix) => self.push_opening_sequence(prefix),
-            None if self.hurried > 0 => self.push_wait(100),
+            None if self.short_waits_left > 0 => self.push_wait(100),
             None => self.push_wait(10_000 * (1 + self.slowdown)),
         }
     }
@@ -131,7 +131,7 @@ impl UnscriptedGenerator {
                 let patch = self.spec.set_invalid_value(&mut self.random);
                 self.push_patch(patch)
             }
-            Annotate(key, row) => self.annotate(key, row),
+            Annotate(key, row) => self.push_annotation_change(key, row),
             Other(lines, needs) => self.spec_has_paths(needs) && self.push_random_line(lines),
             Fault => self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault)),
             LoseData => self.push_data_loss_fault(),
@@ -153,7 +153,7 @@ impl UnscriptedGenerator {
         self.spec.has_field("backup.schedule") || self.lines.iter().any(is_backup)
     }
 
-    fn push_creation(&mut self) {
+    fn push_create_cluster(&mut self) {
         let patch = self.spec.patch_from_declared_spec(&self.cluster);
         self.push_if_valid(generic::CREATE_WITH_SPEC.with_args([SlotValue::Yaml(patch)]));
     }
@@ -165,7 +165,7 @@ impl UnscriptedGenerator {
     }
 
     /// Sets the annotation `key` to a random valid value from `row`, or may remove it if it is already set.
-    fn annotate(&mut self, key: &'static str, row: &AnnotationEntry) -> bool {
+    fn push_annotation_change(&mut self, key: &'static str, row: &AnnotationEntry) -> bool {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
         }
@@ -268,11 +268,11 @@ impl UnscriptedGenerator {
             self.maybe_corrupt_backup();
         }
         self.create_prerequisites();
-        self.push_creation();
+        self.push_create_cluster();
         let annotations = INPUT_TABLE.annotations.iter();
         for (key, row) in annotations.filter(|(_, it)| it.when == WhenSettable::Recreation) {
             if self.annotations.is_empty() && self.random.random_bool(row.odds) {
-                self.annotate(key, row);
+                self.push_annotation_change(key, row);
             }
         }
         true

@@ -15,7 +15,7 @@ type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 
 /// Returns the probability that `field` is set in the initial spec, not by a later edit. Fields with a delayed effect,
 /// such as a backup schedule, are usually set initially. Others are more often set later, to test a rollout.
-fn set_at_creation_probability(field: &SpecFieldInputs) -> f64 {
+fn initial_spec_probability(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
@@ -64,7 +64,7 @@ impl SpecGenerator {
             let is_first = row.1.when == WhenSettable::FirstCreation && !needs_toleration;
             let is_chosen = is_first
                 || row.1.when == WhenSettable::Always
-                    && random.random_bool(set_at_creation_probability(row.1));
+                    && random.random_bool(initial_spec_probability(row.1));
             if is_chosen && !spec.has_field(row.0) {
                 spec.try_set_fields(vec![row], WhenSettable::FirstCreation, random);
             }
@@ -106,9 +106,9 @@ impl SpecGenerator {
         }
     }
 
-    /// Returns the merge patch that turns `heading`, the spec in the scenario header, into the generated spec.
-    pub(super) fn patch_from_declared_spec(&self, heading: &Cluster) -> YamlFlowMapping {
-        json_path::diff(&heading.to_etcd_cluster_spec(), &self.valid).into()
+    /// Returns the merge patch that turns `declared`, the spec in the scenario header, into the generated spec.
+    pub(super) fn patch_from_declared_spec(&self, declared: &Cluster) -> YamlFlowMapping {
+        json_path::diff(&declared.to_etcd_cluster_spec(), &self.valid).into()
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
@@ -119,7 +119,7 @@ impl SpecGenerator {
     }
 
     /// Returns the spec as stored in the API server, including the current invalid value.
-    fn spec_with_invalid_value(&self) -> Value {
+    fn spec_as_submitted(&self) -> Value {
         let mut written = self.valid.clone();
         if let Some((path, value)) = &self.mistake {
             json_path::set(&mut written, path, value.clone());
@@ -130,10 +130,10 @@ impl SpecGenerator {
     /// Edits the spec: first removes any invalid value that an earlier edit set on purpose, then applies `change`.
     /// Returns a merge patch with both changes, or `None` if the spec is unchanged.
     fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
-        let before = self.spec_with_invalid_value();
+        let before = self.spec_as_submitted();
         self.mistake = None;
         change(self);
-        let after = self.spec_with_invalid_value();
+        let after = self.spec_as_submitted();
         (before != after).then(|| json_path::diff(&before, &after).into())
     }
 
@@ -159,14 +159,14 @@ impl SpecGenerator {
     /// Returns a patch that reverts the last edit, or `None` if reverting is not allowed, as for an immutable field.
     pub(super) fn undo_last_edit(&mut self) -> Option<YamlFlowMapping> {
         let previous = self.previous.clone();
-        self.apply_change(|spec| _ = spec.accept_if_allowed(previous, WhenSettable::Always))
+        self.apply_change(|spec| _ = spec.replace_spec_if_allowed(previous, WhenSettable::Always))
     }
 
     /// Merges a patch into the spec, if the result is valid. Returns whether the spec now has the patch's values.
     pub(super) fn merge_patch_if_valid(&mut self, patch: &Value, when: WhenSettable) -> bool {
         let mut candidate = self.valid.clone();
         json_patch::merge(&mut candidate, patch);
-        candidate == self.valid || self.accept_if_allowed(candidate, when)
+        candidate == self.valid || self.replace_spec_if_allowed(candidate, when)
     }
 
     pub(super) fn set_invalid_value(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
@@ -216,12 +216,12 @@ impl SpecGenerator {
     }
 
     /// Prepares the spec for recreating a deleted cluster: removes `bootstrap` and any deliberately invalid value. If
-    /// `restores` is true and the spec has a backup store, the new cluster may get random `bootstrap` settings.
-    pub(super) fn prepare_recreation(&mut self, restores: bool, random: &mut SmallRng) {
+    /// `may_restore` is true and the spec has a backup store, the new cluster may get random `bootstrap` settings.
+    pub(super) fn prepare_recreation(&mut self, may_restore: bool, random: &mut SmallRng) {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
-        let restores = restores && self.has_field("backup.store");
-        let rows = INPUT_TABLE.fields.iter().filter(|_| restores);
+        let may_restore = may_restore && self.has_field("backup.store");
+        let rows = INPUT_TABLE.fields.iter().filter(|_| may_restore);
         for row in rows.filter(|(_, it)| it.when == WhenSettable::Recreation) {
             if random.random_bool(row.1.probability()) && !self.has_field(row.0) {
                 self.try_set_fields(vec![row], WhenSettable::Recreation, random);
@@ -229,25 +229,25 @@ impl SpecGenerator {
         }
     }
 
-    /// Sets the fields in `rows`, and any they require, to random valid values. Returns whether the spec changed.
+    /// Sets `fields`, and the fields that they require, to random valid values. Returns whether the spec changed.
     fn try_set_fields(
         &mut self,
-        rows: Vec<FieldPathAndInputs>,
+        fields: Vec<FieldPathAndInputs>,
         when: WhenSettable,
         random: &mut SmallRng,
     ) -> bool {
         let mut candidate = self.valid.clone();
-        set_random_values(&mut candidate, rows, random);
-        self.accept_if_allowed(candidate, when)
+        set_random_values(&mut candidate, fields, random);
+        self.replace_spec_if_allowed(candidate, when)
     }
 
     fn try_remove_field(&mut self, path: &str) -> bool {
         let mut candidate = self.valid.clone();
         json_path::remove(&mut candidate, path);
-        self.accept_if_allowed(candidate, WhenSettable::Always)
+        self.replace_spec_if_allowed(candidate, WhenSettable::Always)
     }
 
-    fn accept_if_allowed(&mut self, candidate: Value, when: WhenSettable) -> bool {
+    fn replace_spec_if_allowed(&mut self, candidate: Value, when: WhenSettable) -> bool {
         let is_accepted = candidate != self.valid && self.is_change_allowed(&candidate, when);
         if is_accepted {
             self.valid = candidate;
@@ -274,11 +274,11 @@ impl SpecGenerator {
     }
 }
 
-/// Sets each field in `rows` to one of its valid values, then sets the required fields that `spec` still lacks.
-fn set_random_values(spec: &mut Value, mut rows: Vec<FieldPathAndInputs>, random: &mut SmallRng) {
+/// Sets each field in `fields` to one of its valid values, then sets the required fields that `spec` still lacks.
+fn set_random_values(spec: &mut Value, mut fields: Vec<FieldPathAndInputs>, random: &mut SmallRng) {
     // The loop is bounded, so it ends even if no field in the table satisfies a requirement.
     for _ in 0..INPUT_TABLE.fields.len() {
-        let next = rows.pop().or_else(|| missing_required_field(spec, random));
+        let next = fields.pop().or_else(|| missing_required_field(spec, random));
         let Some((path, field)) = next else { return };
         let copied = field.copies.as_ref().and_then(|source| json_path::get(spec, source));
         let Some(value) = copied.or(field.valid.choose(random)).cloned() else { return };

@@ -69,7 +69,7 @@ pub(crate) struct RecoveryRequest {
     /// Identifies the request in violation messages: the value of its annotation, or else a short description.
     value: String,
     floor: Option<MinSurvivingRevision>,
-    made_in: DataLineage,
+    lineage_at_request: DataLineage,
     looks_rejected_since: Option<Duration>,
     rejected_at: Option<Duration>,
     /// Whether the user has withdrawn a restore request by changing or removing the `restore` annotation.
@@ -83,13 +83,13 @@ impl RecoveryRequest {
         kind: RecoveryRequestKind,
         value: String,
         floor: Option<MinSurvivingRevision>,
-        made_in: DataLineage,
+        lineage_at_request: DataLineage,
     ) -> Self {
         Self {
             kind,
             value,
             floor,
-            made_in,
+            lineage_at_request,
             looks_rejected_since: None,
             rejected_at: None,
             is_withdrawn: false,
@@ -97,12 +97,12 @@ impl RecoveryRequest {
         }
     }
 
-    fn has_taken_effect(&self, now: &DataLineage) -> bool {
+    fn has_taken_effect(&self, current: &DataLineage) -> bool {
         use RecoveryRequestKind::*;
-        let before = &self.made_in;
-        let is_replaced = now.uid != before.uid || now.cluster_id != before.cluster_id;
+        let before = &self.lineage_at_request;
+        let is_replaced = current.uid != before.uid || current.cluster_id != before.cluster_id;
         match self.kind {
-            QuorumRecovery => is_replaced || now.recoveries > before.recoveries,
+            QuorumRecovery => is_replaced || current.recoveries > before.recoveries,
             Restore | NewCluster | ReuseVolumes => is_replaced,
         }
     }

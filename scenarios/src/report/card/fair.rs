@@ -54,7 +54,7 @@ pub fn relax_scenario(mut scenario: Scenario) -> Scenario {
     scenario
 }
 
-fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instruction> {
+fn relax_instruction(instruction: Instruction, extra_time: Duration) -> Vec<Instruction> {
     let Instruction::Expect(mut expectation) = instruction else { return vec![instruction] };
     let mut eased = Vec::new();
     match &mut expectation {
@@ -67,11 +67,11 @@ fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instructio
         Expectation::Members { within, .. }
         | Expectation::NothingLeft { within }
         | Expectation::OnlyVolumesLeft { within } => {
-            *within = span_from_duration(within.duration() + more).unwrap_or(*within);
+            *within = span_from_duration(within.duration() + extra_time).unwrap_or(*within);
         }
         // A probe-based status may only reflect a fault after it is over, and then needs time to converge again.
         Expectation::Stays { count, .. } => {
-            if let Some(within) = span_from_duration(more) {
+            if let Some(within) = span_from_duration(extra_time) {
                 let settles = Expectation::Members { count: *count, within };
                 eased.extend(wait_instead_of_expectation(&settles));
                 eased.push(Instruction::Expect(settles));
@@ -83,6 +83,6 @@ fn relax_instruction(instruction: Instruction, more: Duration) -> Vec<Instructio
     eased
 }
 
-fn span_from_duration(limit: Duration) -> Option<Span> {
-    Span::from_millis(u64::try_from(limit.as_millis()).ok()?)
+fn span_from_duration(duration: Duration) -> Option<Span> {
+    Span::from_millis(u64::try_from(duration.as_millis()).ok()?)
 }

@@ -16,9 +16,9 @@ use crate::scenario::{
     aliases::{aliases, to_older_syntax},
 };
 
-const DOWNGRADE_FEATURE_TEXT: &str = "downgrades";
-const DELETE_PVCS_FEATURE_TEXT: &str = "volumes deleted with it";
-const RETAIN_PVCS_FEATURE_TEXT: &str = "volumes stay when it is deleted";
+const DOWNGRADE_FEATURE_NAME: &str = "downgrades";
+const DELETE_PVCS_FEATURE_NAME: &str = "volumes deleted with it";
+const RETAIN_PVCS_FEATURE_NAME: &str = "volumes stay when it is deleted";
 
 /// If a third-party operator does not support a status check, the check is replaced by a wait of at most this length.
 /// The wait gives the operator time to start working before the next step.
@@ -93,14 +93,14 @@ pub fn reduce_to_supported(
 ) -> Result<SupportedScenario, UnsupportedScenarioLine> {
     let size = Some(format!("scale to {}", scenario.cluster.size));
     let size = size.filter(|it| adapter.cannot.contains(it));
-    let back = (is_unsupported(adapter, DOWNGRADE_FEATURE_TEXT) && has_downgrade(scenario))
-        .then(|| DOWNGRADE_FEATURE_TEXT.to_owned());
+    let back = (is_unsupported(adapter, DOWNGRADE_FEATURE_NAME) && has_downgrade(scenario))
+        .then(|| DOWNGRADE_FEATURE_NAME.to_owned());
     if let Some(sentence) = first_non_portable_line(scenario).or(size).or(back) {
         return Err(UnsupportedScenarioLine(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
     let retains = scenario.cluster.volumes == VolumeRetention::Kept;
-    let volumes = if retains { RETAIN_PVCS_FEATURE_TEXT } else { DELETE_PVCS_FEATURE_TEXT };
+    let volumes = if retains { RETAIN_PVCS_FEATURE_NAME } else { DELETE_PVCS_FEATURE_NAME };
     let (mut was_deleted, mut essential) = (false, None);
     for step in &mut scenario.steps {
         for instruction in std::mem::take(&mut step.instructions) {
@@ -160,8 +160,8 @@ fn supports_action(adapter: &Adapter, action: &Action) -> bool {
 fn supports_expectation(adapter: &Adapter, expectation: &Expectation) -> bool {
     match expectation {
         _ if is_unsupported(adapter, &expectation.to_string()) => false,
-        Expectation::NothingLeft { .. } => !is_unsupported(adapter, DELETE_PVCS_FEATURE_TEXT),
-        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, RETAIN_PVCS_FEATURE_TEXT),
+        Expectation::NothingLeft { .. } => !is_unsupported(adapter, DELETE_PVCS_FEATURE_NAME),
+        Expectation::OnlyVolumesLeft { .. } => !is_unsupported(adapter, RETAIN_PVCS_FEATURE_NAME),
         Expectation::Condition { kind: Condition::Available, .. } => {
             adapter.read.available.is_some()
         }
@@ -174,8 +174,8 @@ fn replace_unsupported_check(adapter: &Adapter, expectation: &Expectation) -> Op
     use Expectation::{NothingLeft, OnlyVolumesLeft};
     let lacks = |feature: &str| is_unsupported(adapter, feature);
     let other = match *expectation {
-        NothingLeft { within } if lacks(DELETE_PVCS_FEATURE_TEXT) => OnlyVolumesLeft { within },
-        OnlyVolumesLeft { within } if lacks(RETAIN_PVCS_FEATURE_TEXT) => NothingLeft { within },
+        NothingLeft { within } if lacks(DELETE_PVCS_FEATURE_NAME) => OnlyVolumesLeft { within },
+        OnlyVolumesLeft { within } if lacks(RETAIN_PVCS_FEATURE_NAME) => NothingLeft { within },
         _ => return wait_instead_of_expectation(expectation),
     };
     supports_expectation(adapter, &other).then_some(Instruction::Expect(other))
@@ -208,7 +208,7 @@ pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
         let actions = actions::action_definitions().map(|row| row.words);
         let faults = faults::all_definitions().map(|row| row.words);
         let sentences = actions.chain(faults).chain(aliases().map(|(_, alias)| alias));
-        let features = [DOWNGRADE_FEATURE_TEXT, DELETE_PVCS_FEATURE_TEXT, RETAIN_PVCS_FEATURE_TEXT];
+        let features = [DOWNGRADE_FEATURE_NAME, DELETE_PVCS_FEATURE_NAME, RETAIN_PVCS_FEATURE_NAME];
         sentences.chain(features).chain(["expect <what>"]).any(|sentence| {
             let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
             starts_with_words(sentence, words)

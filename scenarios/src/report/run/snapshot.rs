@@ -44,10 +44,10 @@ pub enum PodRole {
 }
 
 impl ClusterSnapshot {
-    /// Builds a snapshot from `observed`. `made` counts the operator's calls since the previous snapshot. The plans
+    /// Builds a snapshot from `observed`. `new_calls` counts the operator's calls since the last snapshot. The plans
     /// that the operator has logged on this thread are moved out of their buffer and into the snapshot.
     #[must_use]
-    pub fn from_observation(observed: &Observation, made: Option<&CallCounts>) -> Self {
+    pub fn from_observation(observed: &Observation, new_calls: Option<&CallCounts>) -> Self {
         let resource = observed.resource.as_ref();
         let margin = observed.newest_member_list().map(|(_, list)| {
             let voters = list.voter_ids();
@@ -62,7 +62,7 @@ impl ClusterSnapshot {
             wanted: resource.map_or(0, |it| it.wanted),
             ready: resource.map_or(0, |it| it.ready),
             conditions: resource.map_or(Vec::new(), |it| it.conditions.clone()),
-            writes: made.map(CallCounts::writes_by_kind).unwrap_or_default(),
+            writes: new_calls.map(CallCounts::writes_by_kind).unwrap_or_default(),
             plans: take_logged_plans(),
             destructive_calls: calls.map(|it| it.call.clone()).collect(),
         }

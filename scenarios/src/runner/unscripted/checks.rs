@@ -16,7 +16,7 @@ use crate::{
     inputs::{INPUT_TABLE, YamlFlowMapping},
     oracles::{advice, objects::FlattenedObjects, spec},
     report::{TimelineEntrySource, Verdict},
-    runner::expect::never_met_failure,
+    runner::expect::expectation_timeout_failure,
     scenario::{Expectation, Oracle},
 };
 
@@ -43,7 +43,7 @@ impl ScenarioRun<'_> {
         oracle: &Oracle,
     ) -> StepResult {
         match oracle {
-            _ if self.oracles.is_finished => {
+            _ if self.oracles.is_at_dead_end => {
                 self.record_skipped_line(expectation, "an earlier check found that the cluster \
                      cannot make progress");
                 Ok(())
@@ -78,12 +78,12 @@ impl ScenarioRun<'_> {
                 {
                     let why = format!("the cluster cannot make progress because {why}");
                     self.record_skipped_line(expectation, &why);
-                    self.oracles.is_finished = true;
+                    self.oracles.is_at_dead_end = true;
                     return Ok(());
                 }
                 DeadEnd(_) => {}
                 Waiting(missing) if now >= deadline => {
-                    return Err(never_met_failure(expectation, &missing));
+                    return Err(expectation_timeout_failure(expectation, &missing));
                 }
                 Waiting(_) => dead_end_since = None,
             }
@@ -119,7 +119,7 @@ impl ScenarioRun<'_> {
                 && run.user.can_new_client_read().await;
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) => operator_stuck_result(resource),
+                (true, _) => describe_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
@@ -137,7 +137,7 @@ impl ScenarioRun<'_> {
         resource: &ObservedCluster,
     ) -> ExpectationProgress {
         self.find_unrecoverable_state(observed, resource)
-            .unwrap_or_else(|| operator_stuck_result(resource))
+            .unwrap_or_else(|| describe_stuck_operator(resource))
     }
 
     fn find_unrecoverable_state(
@@ -350,7 +350,7 @@ fn is_blocked_by_missing_store(object: &Value) -> bool {
 
 /// Returns `Waiting` with a message that the operator is stuck. The message includes the reason of the `Degraded` or
 /// `Progressing` condition but no details, so that failures with the same cause have the same text.
-fn operator_stuck_result(resource: &ObservedCluster) -> ExpectationProgress {
+fn describe_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     let reason = reason.unwrap_or("none");

@@ -44,7 +44,7 @@ impl ScenarioRun<'_> {
         match action.row.data {
             DataEffect::Ends => {
                 self.stop_traffic().await;
-                self.deleted = Some(self.user.elapsed());
+                self.cluster_deleted_at = Some(self.user.elapsed());
             }
             DataEffect::GoesBack => {
                 self.track_recovery_request(RecoveryRequestKind::Restore, action.to_string(), None)
@@ -97,7 +97,7 @@ impl ScenarioRun<'_> {
         let has_fault = !self.faults.has_no_active_faults();
         let violations = self.oracles.check_observation(observed, has_fault, self.user.now());
         // The invariants accept one new cluster ID per count, and a restore may start long after its request.
-        self.went_back += u32::from(self.oracles.requests.has_pending_restore());
+        self.allowed_cluster_id_changes += u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.has_recent_acknowledged_write(observed.at);
         let is_there = observed.resource.is_some() || !observed.others.is_empty();
         let can_resume = self.traffic.is_none() && !self.oracles.requests.has_open_request();
@@ -164,7 +164,7 @@ impl ScenarioRun<'_> {
     }
 
     fn record_data_destroyed(&mut self) {
-        self.destroyed = Some(self.user.elapsed());
+        self.data_destroyed_at = Some(self.user.elapsed());
         self.oracles.record_data_damage();
     }
 

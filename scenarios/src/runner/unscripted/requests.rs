@@ -61,14 +61,14 @@ impl ScenarioRun<'_> {
         floor: Option<MinSurvivingRevision>,
     ) {
         self.stop_traffic().await;
-        self.went_back += u32::from(kind == Restore);
+        self.allowed_cluster_id_changes += u32::from(kind == Restore);
         let request = RecoveryRequest::new(kind, value, floor, self.oracles.lineage.clone());
         self.oracles.requests.add(request);
     }
 
     /// If the user has just recreated a deleted cluster, records that writes may be lost, and which ones must survive.
     pub(super) async fn track_recreated_cluster(&mut self) -> StepResult {
-        if self.deleted.is_none() {
+        if self.cluster_deleted_at.is_none() {
             return Ok(());
         }
         let object = self
@@ -84,7 +84,7 @@ impl ScenarioRun<'_> {
                 because: "the latest state in the backup store had revision",
             }),
             to => self
-                .min_revision_from_user_target(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+                .min_revision_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
@@ -109,7 +109,7 @@ impl ScenarioRun<'_> {
     fn max_voter_revision(&self) -> Option<MinSurvivingRevision> {
         // During a fault, the operator may be unable to reach a member that the user can reach.
         let observed = self.last.as_ref().filter(|_| self.faults.has_no_active_faults());
-        let observed = observed.filter(|it| self.destroyed < Some(it.at));
+        let observed = observed.filter(|it| self.data_destroyed_at < Some(it.at));
         let pods =
             observed.iter().flat_map(|observed| &observed.pods).filter(|pod| !pod.volume_going);
         let voters = pods.filter_map(|pod| pod.member.as_ref()).filter(|member| {
@@ -127,7 +127,7 @@ impl ScenarioRun<'_> {
     ) -> Result<Option<MinSurvivingRevision>, RunFailure> {
         let target = value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.min_revision_from_user_target(revision.parse().ok()));
+            return Ok(self.min_revision_for_restore_to(revision.parse().ok()));
         }
         let backups = self
             .with_api_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
@@ -136,12 +136,12 @@ impl ScenarioRun<'_> {
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
         Ok(self
-            .min_revision_from_user_target(backup.and_then(|it| it["status"]["revision"].as_i64())))
+            .min_revision_for_restore_to(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
     /// Returns the requirement that a restore to `revision` keeps every write up to that revision. Returns `None` if
     /// the cluster has had a quorum recovery: etcd then reuses revision numbers, so they no longer identify writes.
-    fn min_revision_from_user_target(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
+    fn min_revision_for_restore_to(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })
     }

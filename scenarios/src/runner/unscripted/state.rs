@@ -41,7 +41,7 @@ pub(in crate::runner) struct OracleState {
     /// The newest etcd `(major, minor)` version that any member has run. Older versions cannot restore its backups.
     pub(super) newest_release: Option<(u16, u16)>,
     /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
-    pub(super) is_finished: bool,
+    pub(super) is_at_dead_end: bool,
     /// Whether the API server rejected the last attempt to create the cluster after a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
 }

@@ -4,7 +4,7 @@ use super::{ACTION_DEFAULTS, ActionDefinition};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_BROKEN_NEIGHBOURS,
-    &CREATE_LARGE_NEIGHBOUR,
+    &CREATE_HUGE_SPEC_NEIGHBOUR,
     &CREATE_DEEP_NEIGHBOUR,
     &CREATE_HANGING_NEIGHBOURS,
     &CREATE_JOINING_NEIGHBOUR,
@@ -23,7 +23,7 @@ pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition 
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
-static CREATE_LARGE_NEIGHBOUR: ActionDefinition = ActionDefinition {
+static CREATE_HUGE_SPEC_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a huge spec",
     meaning: "creates an EtcdCluster with a 1 MB spec in another namespace",
     act: |user, cluster, _| Box::pin(user.create_large_neighbour(cluster)),

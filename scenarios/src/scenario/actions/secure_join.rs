@@ -9,7 +9,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &WITHHOLD_PEER_CA_KEY,
     &TRUST_CLUSTER_PEER_CA,
     &DELETE_JOIN_SETTINGS,
-    &RETIRE_EXTERNAL_CA,
+    &STOP_TRUSTING_EXTERNAL_CA,
     &CONFIGURE_BACKUP_STORE,
 ];
 
@@ -76,7 +76,7 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-static RETIRE_EXTERNAL_CA: ActionDefinition = ActionDefinition {
+static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
     words: "stop trusting the external cluster's CA",
     meaning: "clients switch to the cluster's own certificate, and the user sets \
          `spec.tls.trustJoinedCAForClients` to false",
