@@ -92,7 +92,8 @@ fn describe_verification_error(
     const ADVICE_BY_ERROR: [(&str, &str); 5] = [
         (
             "CaUsedAsEndEntity",
-            "it is a CA certificate (CA:TRUE): use that CA to issue a server certificate",
+            "it is a CA certificate (CA:TRUE), not a server certificate. Use that CA to issue a \
+             server certificate",
         ),
         (
             "UnsupportedCertVersion",
@@ -101,17 +102,18 @@ fn describe_verification_error(
         ),
         (
             "KeyMismatch",
-            "tls.key is not the key of the first certificate in tls.crt: put the server \
-             certificate first, then any intermediates",
+            "tls.key is not the key of the first certificate in tls.crt. In tls.crt, put the \
+             server certificate first, then any intermediates",
         ),
         (
             "UnknownIssuer",
-            "no certificate in ca.crt has signed it: add the issuing CA to ca.crt, and append any \
+            "no certificate in ca.crt has signed it. Add the issuing CA to ca.crt, and append any \
              intermediates to tls.crt",
         ),
         (
             "failed to parse private key",
-            "the key type of tls.key is not supported: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 bits or more",
+            "the key type of tls.key is not supported. Use ECDSA with P-256 or P-384, Ed25519, \
+             or RSA with 2048 bits or more",
         ),
     ];
     let message = error.to_string();

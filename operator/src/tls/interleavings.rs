@@ -144,17 +144,17 @@ impl RotationModel {
         for (member, start) in members.iter().zip(&started) {
             for client in [user, &operator] {
                 let accepted = self.is_signed_by_any(&client.authorities, &member.server);
-                assert!(accepted, "a client refuses a member");
+                assert!(accepted, "a client does not trust a member's server certificate");
             }
             for client in [&user.user, &operator.operator] {
                 let accepted = self.is_signed_by_any(&start.accepted, client);
-                assert!(accepted, "a member refuses a client");
+                assert!(accepted, "a member does not trust a client's certificate");
             }
             // Includes the member itself, because any peer may be at the same generation.
             for other in members {
                 for presented in [&other.peer, &other.peer_client] {
                     let accepted = self.is_signed_by_any(&start.peers_accepted, presented);
-                    assert!(accepted, "a member refuses another one");
+                    assert!(accepted, "a member does not trust another member's peer certificate");
                 }
             }
         }

@@ -28,9 +28,9 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !template_requires_certificates(set)) => return,
-        None => "the change to spec.tls is on hold: it could lock out EtcdUsers, and the operator \
-             has not read the EtcdUsers yet. If this message persists, install the CRDs and the \
-             ClusterRole of this release"
+        None => "the change to spec.tls is on hold until the operator has listed the EtcdUsers, \
+         because the change could lock them out. If this message persists, install the CRDs and \
+         the ClusterRole of this operator release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();
@@ -44,8 +44,8 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             }
             let names = names.join(", ");
             format!(
-                "EtcdUser {names} authenticates by certificate only: delete the EtcdUser before making \
-                 client certificates optional in spec.tls"
+                "EtcdUser {names} authenticates by certificate only, so client certificates stay \
+                 required. To make them optional in spec.tls, first delete the EtcdUser"
             )
         }
     };

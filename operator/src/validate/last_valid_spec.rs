@@ -79,8 +79,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
         true => {
-            ". The new spec asks for backup encryption, which the last valid spec lacks, so \
-             backups are suspended"
+            ". Until then, backups are suspended, because the new spec asks for encryption and \
+             the last valid spec would store them unencrypted"
         }
         false => "",
     };
@@ -233,7 +233,7 @@ fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
 fn pruned_fields_message(lost: &[String]) -> String {
     let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
     let off = if lost.iter().any(|it| it == "tls") {
-        ". To serve without TLS, write `tls: {mode: Disabled}`"
+        ". If you meant to turn TLS off, write `tls: {mode: Disabled}`"
     } else {
         ""
     };

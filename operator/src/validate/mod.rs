@@ -59,7 +59,7 @@ pub enum InvalidSpec {
     )]
     ImageTag { tag: String, version: EtcdVersion },
     /// The operator does not support this etcd version.
-    #[error("spec.version {version} is not supported: use a release of {SUPPORTED_VERSIONS}")]
+    #[error("spec.version {version} is not supported: use a release of etcd {SUPPORTED_VERSIONS}")]
     Unsupported { version: EtcdVersion },
     /// A new cluster requests an etcd version with a known serious bug.
     #[error(transparent)]
@@ -79,7 +79,8 @@ pub enum InvalidSpec {
         heartbeat: i64,
     },
     /// The pod template sets a reserved label or annotation.
-    #[error("spec.podTemplate.metadata has the key {key}, which is reserved: choose another key")]
+    #[error("spec.podTemplate.metadata sets the label or annotation {key}, which is reserved: \
+     choose another key")]
     ReservedKey { key: String },
     /// An entry of `spec.tls.dnsNames` is neither a DNS name nor an IP address.
     #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]
@@ -92,11 +93,12 @@ pub enum InvalidSpec {
     CertificateAwaited(String),
     /// The operator issues no certificates while the cluster is paused.
     #[error(
-        "{0}: to have the operator issue certificates, remove the annotation {PAUSED_ANNOTATION}"
+        "{0}. To let the operator issue certificates, remove the annotation {PAUSED_ANNOTATION}"
     )]
     PausedWithoutCertificates(String),
     /// A metadata field that the API server always sets is missing, so the object was never stored.
-    #[error("metadata.{field} is missing: the object does not come from an API server")]
+    #[error("metadata.{field} is missing; use an EtcdCluster that was read from the API server, \
+     which always sets this field")]
     Metadata { field: &'static str },
 }
 

@@ -40,7 +40,7 @@ enum Command {
         #[arg(required = true)]
         paths: Vec<PathBuf>,
     },
-    /// Runs shell commands, one per line of standard input, against the mutants that have survived so far
+    /// Reads test commands from standard input, one per line, and runs them against the mutants not yet caught
     Stage {
         /// The name of the stage in the report
         name: String,

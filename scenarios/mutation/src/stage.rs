@@ -37,7 +37,7 @@ pub fn run_stage(
     limits: &StageLimits,
 ) -> Result<StageResult, Error> {
     let baselines = parallel_filter_map(commands, limits.jobs, |command| run_baseline(command))?;
-    eprintln!("{} of {} commands pass with no mutant active", baselines.len(), commands.len());
+    eprintln!("{} of {} test commands pass on the unmutated code", baselines.len(), commands.len());
     if baselines.is_empty() {
         return Err(Error::NoCommandPasses);
     }
@@ -48,7 +48,7 @@ pub fn run_stage(
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
         for PassingCommand { command, .. } in reaching.take(limits.tries) {
             if !run_command(command, "MUTANT", id.to_string().as_ref())? {
-                eprintln!("mutant {id} is caught by: {command}");
+                eprintln!("mutant {id} was caught by the test command: {command}");
                 return Ok(Some((*id, (*command).to_owned())));
             }
         }
@@ -62,7 +62,7 @@ fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
     let log =
         tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
     if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
-        eprintln!("skipping a command that fails with no mutant active: {command}");
+        eprintln!("skipping this test command, because it fails even on the unmutated code: {command}");
         return Ok(None);
     }
     let ids = fs::read_to_string(&log).map_err(Error::wrap_io_error_for(log.path()))?;

@@ -117,9 +117,10 @@ impl User {
             sleep(Duration::from_secs(1)).await;
         }
         Err(WorldOperationError::Kubernetes {
-            doing: "find the external members in status.members".to_owned(),
+            doing: "confirm that the external members became voters".to_owned(),
             why: format!(
-                "the external members are not listed as voters after {EXTERNAL_VOTERS_LISTED_TIMEOUT:?}"
+                "status.members still does not list all of them as voters after \
+                 {EXTERNAL_VOTERS_LISTED_TIMEOUT:?}"
             ),
         })
     }

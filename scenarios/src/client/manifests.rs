@@ -165,7 +165,7 @@ impl User {
         yaml: &YamlFlowMapping,
     ) -> UserResult<YamlFlowMapping> {
         let text = self.expand_placeholders(cluster, &yaml.to_string()).await?;
-        text.parse().context("fill in a placeholder")
+        text.parse().context("parse the scenario's YAML after filling in its placeholders")
     }
 
     async fn placeholder_values(&self, cluster: &str) -> UserResult<PlaceholderValues> {

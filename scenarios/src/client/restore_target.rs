@@ -108,7 +108,7 @@ impl User {
     pub(crate) async fn check_target_archived(&self, cluster: &str) -> UserResult<Option<String>> {
         let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = recorded else {
-            return Ok(Some("no restore target was recorded".to_owned()));
+            return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
         };
         let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
@@ -121,13 +121,14 @@ impl User {
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "continuous backup does not reach back to the restore target at {then}; \
+                "continuous backup does not reach back to {then}, the point in time to restore; \
                  status.backup.continuous is {status}"
             )));
         }
         let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY)
-            .then(|| "status.backup.continuous does not cover the restore target yet".to_owned()))
+            .then(|| "the point in time to restore is so recent that continuous backup may not \
+             have archived it yet".to_owned()))
     }
 
     /// Deletes all keys and compacts the history, then requests a restore to the recorded target.
@@ -165,7 +166,7 @@ impl User {
     /// Checks that no key recorded for point-in-time recovery is lost, and describes any loss. Allows newer writes.
     pub(crate) async fn check_restore_target_keys_kept(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone() else {
-            return Ok(Some("no restore target was recorded".to_owned()));
+            return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
         };
         self.compare_with_restore_target(&target, false).await
     }
@@ -191,21 +192,21 @@ impl User {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
                 return Ok(Some(format!(
-                    "key {key} is {is}, but at the restore target it was {was}"
+                    "key {key} is {is}, but at the recorded recovery point it was {was}"
                 )));
             }
         }
         if let Some(key) = keys.keys().find(|key| exactly && !target.keys.contains_key(*key)) {
             let key = String::from_utf8_lossy(key);
             return Ok(Some(format!(
-                "key {key} was written after the restore target, but still exists after the \
-                 restore"
+                "key {key} was written after the recorded recovery point, so the restore should \
+                 have removed it, but it still exists"
             )));
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "key {LEASED_KEY} has a lease of {granted} s, but had one of {LEASE_TTL_SECS} s \
-                 at the restore target"
+                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but at the recorded \
+                 recovery point the TTL was {LEASE_TTL_SECS} s"
             )
         }))
     }

@@ -13,7 +13,8 @@ const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
     (
         "LearnerBehind",
-        "clients write too slowly for a learner to fall 1,000 entries behind before it is promoted or removed",
+        "a learner would have to fall 1,000 Raft entries behind, but the test clients write so \
+         slowly that it is promoted or removed first",
     ),
     (
         "LoginRequired",

@@ -125,8 +125,8 @@ impl FairnessChecker {
             }
             Expectation::Stays { .. } if is_unsettled => Err(late),
             Expectation::Stays { .. } if self.state.awaits_signer => {
-                Err("the cluster is expected to stay unchanged while members restart for a new \
-                     certificate")
+                Err("the scenario expects the cluster to stay unchanged, but members still have \
+                 to restart for a new certificate")
             }
             Expectation::WritesReadable | Expectation::SameData if is_unsettled => Err(late),
             Expectation::Beside { .. }

@@ -71,14 +71,14 @@ pub(crate) enum InvalidJoinSecret {
     )]
     BundleTooLarge(&'static str),
     #[error(
-        "has no CA in ca.crt that signed tls.crt, so the new members would reject the existing \
-         clients. Append the CA of the client certificates to ca.crt. If you are joining an \
+        "has a tls.crt that no CA in ca.crt has signed, so the new members would reject the \
+         existing clients. Append the CA of the client certificates to ca.crt. If you are joining an \
          EtcdCluster, that CA is client-ca.crt in its TLS Secret"
     )]
     UnknownClientCa,
     #[error(
-        "has a {key} that does not belong to {certificate}, or is encrypted, or has an unsupported \
-         type: use RSA with 2048 bits or more, ECDSA with P-256 or P-384, or Ed25519"
+        "has a {key} that cannot be used. The key must match {certificate} and must not be \
+         encrypted. Supported key types are RSA (2048 bits or more), ECDSA (P-256 or P-384) and Ed25519"
     )]
     KeyMismatch { key: &'static str, certificate: &'static str },
 }

@@ -8,10 +8,10 @@ use crate::scenario::{EtcdVersion, parse_version};
 
 /// Options of `scenarios run` for testing an operator through an adapter.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "For any operator")]
+#[command(next_help_heading = "Testing other operators")]
 pub struct AdapterOptions {
     /// The adapter that describes the operator under test: a file, or a built-in name (`ours`, `etcd-io`, `cozystack`,
-    /// `etcd-k8s-operator`). With an adapter, --world defaults to `serve`, and --operator starts the operator.
+    /// `etcd-k8s-operator`). --world then defaults to `serve`, and --operator is the command that starts the operator.
     #[arg(long, value_name = "FILE|NAME")]
     pub adapter: Option<PathBuf>,
     /// The command for a second build of the operator, such as its last release, for scenarios that run two builds side

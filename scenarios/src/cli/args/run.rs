@@ -20,7 +20,7 @@ pub struct RunArgs {
     /// Run all built-in scenarios.
     #[arg(long, conflicts_with = "scenarios")]
     pub all: bool,
-    /// The environment to run in.
+    /// The test environment, which determines whether Kubernetes and etcd are simulated or real.
     #[arg(long, value_enum, default_value_t = WorldKind::Sim)]
     #[arg(default_value_if("adapter", ArgPredicate::IsPresent, "serve"))]
     pub world: WorldKind,
@@ -49,8 +49,8 @@ pub struct RunArgs {
     /// The etcd binary for `--world process`. Defaults to ETCD_BIN, then to a search of PATH.
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
-    /// Fail a run that tested nothing: one of its faults never triggered, had zero duration, or was not followed by any
-    /// check, or its clients sent traffic but no write was acknowledged.
+    /// Fail a run that did not test what it should. This applies if a fault never triggered, had zero duration or was
+    /// not followed by a check. It also applies if clients sent traffic but no write was acknowledged.
     #[arg(long)]
     pub strict: bool,
     /// Inject this deliberate bug into the operator, to test that it is detected. Overrides the bug that the scenario

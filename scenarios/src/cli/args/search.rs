@@ -163,7 +163,7 @@ pub struct CiArgs {
     /// The scenario generator. The default is `mixed`.
     #[arg(long, value_enum)]
     pub generator: Option<GeneratorKind>,
-    /// Do not shrink failing scenarios; use this when `scenarios merge` follows.
+    /// Do not shrink failing scenarios. Use this if you run `scenarios merge` afterwards, which shrinks them.
     #[arg(long)]
     pub no_shrink: bool,
     /// Fail unless fuzzing exercised every rule, action and reason for waiting in the operator's planner.

@@ -23,7 +23,7 @@ pub struct SoakArgs {
     /// The duration of the run in hours: simulated time with `--world sim`, and real time otherwise.
     #[arg(long, default_value_t = 0.0)]
     pub hours: f64,
-    /// The random seed. Defaults to 1, or to the next seed if --out contains an earlier soak run.
+    /// The random seed. Defaults to 1. If --out contains an earlier soak run, defaults to that run's seed plus one.
     #[arg(long)]
     pub seed: Option<u64>,
     /// The minimum time between the starts of two episodes. An episode changes the cluster while faults are injected.

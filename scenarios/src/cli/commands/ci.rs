@@ -93,7 +93,8 @@ fn run_and_fuzz_options(options: &CiArgs) -> Result<(RunArgs, FuzzArgs), Command
             let CiArgs { no_shrink, require_coverage, generator, .. } = *options;
             Ok((run, FuzzArgs { no_shrink, require_coverage, generator, ..fuzz }))
         }
-        _ => Err(bad_input("internal error: `ci` did not expand to `run` and `fuzz`")),
+        _ => Err(bad_input("internal error: failed to convert the options of `scenarios ci` into \
+         `run` and `fuzz` commands")),
     }
 }
 

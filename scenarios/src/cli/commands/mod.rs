@@ -202,6 +202,6 @@ fn print_language_reference() {
     );
     let calls: Vec<&str> =
         chaos::targeting::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
-    println!("CALL is {}.", calls.join(", "));
+    println!("CALL is one of these calls by the operator: {}.", calls.join(", "));
     println!("SIZE is 0 to 9, DURATION is like 500ms, 60s, 2m or 1h, VERSION is like 3.5.21.");
 }

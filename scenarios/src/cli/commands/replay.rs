@@ -71,8 +71,8 @@ fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
 
 fn nothing_to_replay_error(what: &str) -> CommandError {
     bad_input(format!(
-        "there is nothing to replay in `{what}`\n  give the line that a run printed after \
-         `reproduce:`, in quotes, or a file with the output or the JSON report of a run"
+        "there is nothing to replay in `{what}`\n  pass the command that a run printed after \
+         `reproduce:` (in quotes), or a file that contains a run's output or JSON report"
     ))
 }
 

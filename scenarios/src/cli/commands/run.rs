@@ -58,7 +58,10 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     let runs = options.shard.select_shard_items(plan_runs(options, &entries)?);
     let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
     if runs.is_empty() {
-        eprintln!("shard {}/{} has no runs", options.shard.index + 1, options.shard.of);
+        eprintln!(
+            "shard {}/{} has no runs, because there are fewer runs than shards",
+            options.shard.index + 1, options.shard.of
+        );
         outputs.write_empty_reports()?;
     }
     let world = adapter_setup::prepare_world_for_run(options, adapter.as_ref())?;
@@ -147,13 +150,13 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     } else if options.etcd_version.is_some() && process {
         "--etcd-version does not apply to `--world process`, which runs the binary given by --etcd"
     } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
-        "--jobs and --timeout require `--world sim`: a real-time run is limited only by the \
-         timeouts in its scenario"
+        "--jobs and --timeout require `--world sim`; remove them. With any other --world, runs \
+         execute one at a time, and only the scenario's own timeouts apply"
     } else if options.page.is_some() && options.seeds > 1 {
         "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` accepts only one scenario and one seed, because a seed cannot \
-         reproduce a run in real time"
+        "`--world process` accepts only one scenario and one seed; run the command once for \
+         each, or use `--world sim`"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
          recorded; remove --trace"

@@ -47,7 +47,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let mut progress = ProgressSpinner::on_stderr();
     let mut on_progress = |tried: u32, smallest: &_| {
         let line =
-            format!("{tried} smaller scenarios tried, {} faults left", fault_count(smallest));
+            format!("{tried} smaller scenarios tried; best so far has {} faults", fault_count(smallest));
         progress.show(&line);
         if !progress.is_visible() && tried.is_multiple_of(ATTEMPTS_PER_PROGRESS_LINE) {
             eprintln!("{line}");
@@ -61,8 +61,8 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         smallest.map_err(|why| operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => eprintln!(
-            "cannot shrink the scenario: removing any line would give a scenario that even a \
-             correct operator could fail"
+            "cannot shrink the scenario: every smaller version is either invalid or could fail \
+             even with a correct operator"
         ),
         tried => eprintln!("smallest failing scenario found in {tried} attempts"),
     }

@@ -31,7 +31,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
     if !baseline.passed() {
         let why = baseline.reason.unwrap_or_default();
-        return Err(bad_input(format!("scenario {} fails without any fault: {why}", entry.name)));
+        return Err(bad_input(format!("scenario {} already fails before the sweep adds a fault: {why}", entry.name)));
     }
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
@@ -65,7 +65,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!("  extra changes compared with a fault-free run: {what}");
+                println!("  more creations or deletions than in the run without the fault: {what}");
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");

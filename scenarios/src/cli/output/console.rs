@@ -169,8 +169,8 @@ impl ConsoleReporter {
 fn traffic_summary(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
     Some(format!(
-        "clients: {} writes acknowledged, {} with unknown outcome; {} reads, {} unanswered; \
-         {} operations on shared keys, {} with unknown outcome; \
+        "clients: {} writes acknowledged, {} with unknown outcome; {} reads, {} unanswered; {} \
+         operations on keys shared between clients, {} with unknown outcome; \
          longest time without an acknowledged write: {}",
         traffic.acknowledged,
         traffic.unknown,

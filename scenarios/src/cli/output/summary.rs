@@ -15,7 +15,7 @@ pub fn render_markdown(reports: &[Report], found: &[FuzzFailure], generated: u64
     let suite = SuiteResult::from_reports(reports);
     let (count, of, new) = (suite.failed.len(), suite.runs, found.len());
     let mut page = format!(
-        "### {count} of {of} scenarios and {new} of {generated} generated scenarios failed\n\n"
+        "### {count} of {of} scenario files and {new} of {generated} generated scenarios failed\n\n"
     );
     page.extend(findings::failure_entries(&suite.failed, found).iter().map(render_failure));
     page + &known_failures_note(&suite)
@@ -100,7 +100,7 @@ mod tests {
     fn a_cause_has_one_entry_with_its_reason_its_seeds_and_its_command() {
         let mut found = [7, 8].map(|seed| FuzzFailure::example_for_tests(seed, "a <b>\nc"));
         found[0].attempt.explanation = vec!["rule: d".to_owned()];
-        let expected = "### 0 of 0 scenarios and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
+        let expected = "### 0 of 0 scenario files and 2 of 9 generated scenarios failed\n\n**seed 7**: safety: \
              a &lt;b> c\n\n> rule: d\n\n> cause: a &lt;b> c\n\n> 2 seeds: 7, 8\n\n```\nscenarios \
              run x\n```\n\n";
         assert_eq!(render_markdown(&[], &found, 9), expected);

@@ -115,19 +115,19 @@ impl<'a> PassabilityChecker<'a> {
             );
         }
         if !self.obstacles.is_empty() {
-            return Err("a fault, a quota or an annotation still blocks the operator");
+            return Err("the scenario checks the cluster while a fault, a quota or an annotation \
+             still blocks the operator");
         }
         if INPUT_TABLE.validity(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0 {
             return Err(
-                "the spec has size 0 or is not known to be valid, so the cluster cannot be \
-                 expected to run",
+                "the scenario expects a running cluster, but the spec has size 0 or may be invalid",
             );
         }
         match oracle {
             Oracle::EditHasEffect(patch) => {
                 let before = self.spec.clone();
                 self.apply_patch(patch)?;
-                (self.spec != before).then_some(()).ok_or("the patch changes nothing")
+                (self.spec != before).then_some(()).ok_or("the patch does not change the spec")
             }
             _ => Ok(()),
         }

@@ -43,8 +43,8 @@ impl Campaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file}: marked `known to fail`, but the verdict is {verdict}, so this file \
-                 does not count as a known failure"
+                "{file}: marked `known to fail`, but its run ended with the verdict `{verdict}`, \
+                 so the fuzzer does not treat it as a known bug"
             );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
@@ -73,7 +73,10 @@ impl Campaign<'_> {
         };
         if known.seeds.is_empty() {
             self.progress.clear();
-            eprintln!("seed {}: same cause as {}, which is known to fail", failed.seed, known.file);
+            eprintln!(
+                "seed {}: failed with the same cause as scenario {}, which is known to fail",
+                failed.seed, known.file
+            );
         }
         known.add_seed(failed.seed);
         self.tally.known += 1;

@@ -204,8 +204,8 @@ impl<'a> SoakReporter<'a> {
             memory.map_or("? MiB".to_owned(), |kib| format!("{:.1} MiB", kib as f64 / 1024.0));
         let mut text = format!(
             "{:>8} scenario time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
-             verified, {} writes acknowledged, {} unknown, {} reads, longest stall {:.1} s, \
-             largest database {:.1} MiB, memory {mib}",
+             verified, {} writes acknowledged, {} with unknown outcome, {} reads, longest write \
+             stall {:.1} s, largest database {:.1} MiB, memory {mib}",
             format_duration(reached.world),
             wall.as_secs_f64(),
             reached.episodes,
@@ -284,7 +284,8 @@ impl<'a> SoakReporter<'a> {
         let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.save_file(&format!("{name}.html"), &page)?;
         let (file, page) = (file.display(), page.display());
-        Ok(vec![format!("standalone scenario for this episode: {file}, HTML report: {page}")])
+        Ok(vec![format!("scenario that replays the failed episode on a new cluster: {file}, HTML \
+         report: {page}")])
     }
 }
 

@@ -11,8 +11,8 @@ use crate::fuzz::{
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_LISTED_SEEDS: usize = 50;
 
-const COVERAGE_INTRODUCTION: &str = "coverage of the operator's planner, which chooses the next \
-    action or waits (gaps are normal in a short campaign, and fail only with --require-coverage):";
+const COVERAGE_INTRODUCTION: &str = "coverage of the operator's decision logic (gaps are normal \
+ after little fuzzing, and count as a failure only with --require-coverage):";
 
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
@@ -104,7 +104,8 @@ fn format_run_counts(failed: u64, runs: u64) -> String {
 pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> String {
     let KnownFailureCause { cause, file, note, .. } = known;
     let seeds = format_seeds(&known.seeds);
-    format!("known to fail: {note} ({file}); {} failure: {cause}; {seeds}", cause.verdict)
+    format!("known to fail: {note} (see {file}). This {} failure ({cause}) was hit by \
+     {seeds}", cause.verdict)
 }
 
 /// Returns an introduction, then one coverage line each for planner rules, actions, waiting reasons and faults.

@@ -116,7 +116,7 @@ impl ChartBuilder<'_> {
         for (from, to, margin) in self.time_spans_of_equal_value(|snapshot| snapshot.margin) {
             let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
             let (height, fill, hint) = match margin {
-                None => (PIXELS_PER_VOTER, "#e5e7eb", "no member reports the membership".into()),
+                None => (PIXELS_PER_VOTER, "#e5e7eb", "quorum is unknown: no member returned a member list".into()),
                 Some(margin) if margin < 0 => {
                     let height = PIXELS_PER_VOTER * -margin as f64;
                     (height, "#c0262d", format!("{} voters short of a majority", -margin))
@@ -234,7 +234,7 @@ impl ChartBuilder<'_> {
                 let rule =
                     super::writes::rule_for_call(call, plans).map(|rule| format!(": {rule}"));
                 let rule = rule.unwrap_or_default();
-                let hint = format!("{count} × {call}, up to {}{rule}", format_seconds(*at));
+                let hint = format!("{count} × {call}, observed at {}{rule}", format_seconds(*at));
                 let place = (self.canvas.time_to_x(*at), self.y + 7.0);
                 self.canvas.draw_dot(place, radius, "#6d28d9", &hint);
             }

@@ -234,7 +234,7 @@ mod tests {
             "a &lt;thing&gt;",
             "1 × MemberAdd</td><td>add members (AddLearner)</td>",
             "2 × PATCH configmaps</td><td>during: add members; promote learners</td>",
-            "1 × MemberAdd, up to 1.00 s: add members (AddLearner)",
+            "1 × MemberAdd, observed at 1.00 s: add members (AddLearner)",
             "NoSpace: it is &lt;full&gt;",
         ] {
             assert!(html.contains(part), "{part} is missing:\n{html}");
