@@ -5,7 +5,7 @@
 
 use std::ops::RangeInclusive;
 
-/// The etcd revisions of all available copies of a cluster's data. No quorum recovery lies between the copies.
+/// The etcd revisions held by a cluster's backups and volumes, all taken with no quorum recovery in between.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DataCopyRevisions {
     /// The revisions of full backups whose snapshot is in the store.
@@ -78,7 +78,7 @@ impl RestorableRevisions {
         }
     }
 
-    /// Returns the gap if the backup store has records of revisions above the highest one that it can restore.
+    /// Returns the newest revisions that the backup store has records of but cannot restore, if there are any.
     pub(crate) fn unrestorable_tail(&self) -> Option<RevisionGap> {
         let restorable = self.highest_revision_in_store();
         let known = self.known.filter(|known| Some(*known) > restorable)?;

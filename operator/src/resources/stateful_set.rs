@@ -55,7 +55,7 @@ pub(crate) const RESTORED_ANNOTATION: &str = "etcd.etcd.io/restored";
 /// The PVC annotation with the ID of the cluster that the restored data replaces.
 pub(crate) const REPLACES_CLUSTER_ANNOTATION: &str = "etcd.etcd.io/replaces-cluster";
 
-/// The PVC annotation with the data directory of the replaced cluster, if that data was backed up.
+/// The PVC annotation that names the data directory from before a restore. Set only if that old data was backed up.
 pub(crate) const BACKED_UP_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 
 /// The PVC annotation with the name of the backup that is being written to the volume.
@@ -105,16 +105,16 @@ pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timesta
 /// larger than the spec: either the user lowered the spec, or the PVC itself was enlarged by hand or by an autoresizer.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
-/// The PVC annotation that allows the operator to replace the PVC after a later edit of the StorageClass or the size.
-/// Its value is the EtcdCluster's UID. The operator sets it only while the PVCs match the spec, so that neither an edit
-/// that an earlier release rejected nor the adoption of a deleted cluster's PVCs starts a replacement.
+/// The PVC annotation that lets the operator replace the PVC if the spec's StorageClass or size changes later. Its
+/// value is the EtcdCluster's UID. It is first set when the PVCs match the spec, so an older mismatch replaces nothing.
+/// Such a mismatch comes from an edit that an earlier release rejected, or from adopting a deleted cluster's PVCs.
 pub const REPLACEABLE_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
 /// The PVC annotation with the StorageClass and size that the operator requested. If an admission webhook changed those
 /// values, the operator keeps the PVC, because the webhook would change a replacement in the same way.
 pub(crate) const CREATED_FOR_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
-/// Returns the value of [`CREATED_FOR_ANNOTATION`].
+/// Formats a requested StorageClass and size as the value of [`CREATED_FOR_ANNOTATION`].
 pub(crate) fn volume_request_key(class: Option<&str>, size: &Quantity) -> String {
     format!("{}/{}", class.unwrap_or_default(), size.0)
 }

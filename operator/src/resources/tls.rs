@@ -222,8 +222,8 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
     Some((client.ok()?, active))
 }
 
-/// The base of the file names for the client certificate that has no common name. Clients that log in with a password
-/// use this certificate. Clients of etcd's JSON gateway can log in only that way.
+/// The file name, without `.crt` or `.key`, of the client certificate for password logins, which has no common name. It
+/// is called `json` because clients of etcd's JSON gateway can log in only with a password.
 const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.

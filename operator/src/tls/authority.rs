@@ -152,8 +152,8 @@ impl RotatingCa {
         Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
-    /// Whether the CA was rotated on schedule so recently that certificates from the previous CA may still be in use. A
-    /// forced replacement is not such a rotation. It creates the current and the next CA at once, and gives `false`.
+    /// Whether the CA was rotated on schedule so recently that certificates from the previous CA may still be in use.
+    /// Returns `false` after a forced replacement, which is recognized by both CAs having been created at once.
     pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
         let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)

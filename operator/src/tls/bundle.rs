@@ -14,7 +14,7 @@ pub(crate) struct InvalidBundle;
 
 pub(crate) struct BundleEntry {
     pub(crate) der: CertificateDer<'static>,
-    /// The certificate as PEM. A valid block keeps its original bytes, because the pod template hash depends on them.
+    /// The certificate as PEM. Valid PEM input is not re-encoded, because that could change the pod template hash.
     pub(crate) pem: String,
 }
 

@@ -71,8 +71,8 @@ impl TlsClient {
         )
     }
 
-    /// Creates a client for external members, which may be limited to TLS 1.2. Each has its own certificate, so call
-    /// [`Self::for_host`] before connecting.
+    /// Creates a client for members that the operator does not manage, which may support only TLS 1.2. Each such member
+    /// has its own certificate, so call [`Self::for_host`] before connecting.
     pub(crate) fn for_external_members(
         authorities: &[String],
         own: Option<&CertKeyPair>,

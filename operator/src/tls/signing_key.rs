@@ -21,7 +21,6 @@ static ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::ED25519, &PKCS_ED25519),
 ];
 
-/// The private key of a CA.
 pub(super) struct CaSigningKey {
     signer: Box<dyn Signer>,
     algorithm: &'static SignatureAlgorithm,

@@ -19,7 +19,7 @@ pub struct Certificates {
     pub users_without: BTreeMap<String, String>,
     /// Whether the operator is waiting for an external issuer to sign a certificate.
     pub is_awaited: bool,
-    /// The operator's access to the members of a joined cluster.
+    /// The TLS clients and credentials for connecting to the existing etcd cluster that this cluster joined.
     pub external: ExternalAccess,
     /// Whether members trust the peer CA of a joined cluster.
     pub trusts_joined_peers: bool,

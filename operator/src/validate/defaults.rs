@@ -127,9 +127,9 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
     wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
-/// Returns the volume size in bytes from which etcd's backend quota is computed. After the user raises the size in the
-/// spec, returns the old size until at least one volume has grown. While the operator `is_replacing` volumes,
-/// the smallest one counts, so that etcd raises its alarm before that disk is full.
+/// Returns the volume size in bytes from which etcd's backend quota is computed. This is normally the largest volume,
+/// so a larger size in the spec counts only once a volume has grown. While volumes are being replaced (`is_replacing`),
+/// it is the smallest volume, so that etcd raises its NOSPACE alarm before that disk is full.
 fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects, is_replacing: bool) -> i128 {
     let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {

@@ -43,8 +43,7 @@ pub(crate) struct LastValidSpec<'a> {
 }
 
 impl LastValidSpec<'_> {
-    /// Records in `desired` why the current spec is not in use, and the last valid spec for the StatefulSet's
-    /// annotation.
+    /// Adds two things to `desired`: why the current spec is not in use, and the spec to save on the StatefulSet.
     pub(super) fn add_fallback_details(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
@@ -116,7 +115,7 @@ pub(super) fn check_newer_validation_rules(
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
 }
 
-/// Returns all violations of the newer validation rules. A truncated list could hide a new error behind known ones.
+/// Returns every error from the rules that earlier releases lacked. A truncated list could hide a newly made error.
 fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::never_open_window_warnings);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
@@ -176,8 +175,8 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
-/// Strips invalid settings, so that backups still work if the last valid spec was lost with the StatefulSet. Backup
-/// pods ignore an invalid pod template, and the errors in `refused` keep them from using an invalid store.
+/// Returns a copy of an invalid `cluster` for taking backups when no last valid spec is recorded. Resets an invalid pod
+/// template. Adds the validation errors to `spec.refused`, which keeps backup pods from using an invalid store.
 fn without_rejected_settings(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
     for error in newer_validation_errors(&cluster.spec) {

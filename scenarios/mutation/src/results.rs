@@ -26,7 +26,7 @@ pub struct MutationResults {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct StageResult {
     pub name: String,
-    /// The IDs of the mutants that would have changed their condition's value during a passing run without mutation.
+    /// The IDs of the mutants that the tests exercise: the unmutated condition differed from the forced value.
     pub reached: BTreeSet<usize>,
     /// For each caught mutant, the command that failed.
     pub caught: BTreeMap<usize, String>,

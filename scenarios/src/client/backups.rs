@@ -110,7 +110,7 @@ impl User {
         .await
     }
 
-    /// Requests an in-place restore of the latest backup. First changes `BACKUP_MARKER_KEY`, for the restore to undo.
+    /// Overwrites `BACKUP_MARKER_KEY`, then requests an in-place restore of the latest backup, which must revert it.
     pub(crate) async fn restore_latest_backup(&self, cluster: &Cluster) -> WorldResult {
         let backup = self.last_backup.lock().clone().map(|backup| backup.name);
         self.put_backup_marker("spoilt".to_owned()).await?;

@@ -31,8 +31,8 @@ pub(super) struct EtcdEndpointConnector {
 /// How long the EtcdCluster's endpoint has to answer a test read. After that, clients use the external members.
 const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The timeout for logging in to etcd. A login needs quorum, but a member status query does not. This is therefore
-/// shorter than the query's timeout, so that a member without quorum can still be queried.
+/// The timeout for logging in to etcd. Without quorum a login hangs, but a member status query still works. The login
+/// must therefore time out before the query does, so that the query can still be sent.
 const LOGIN_TIMEOUT: Duration = Duration::from_millis(700);
 
 type DialFuture = BoxFuture<Result<Client, String>>;
@@ -78,7 +78,7 @@ impl EtcdEndpointConnector {
         self.login.lock().is_some()
     }
 
-    /// Extends the connection attempt `dialled` with an etcd login, if a user name and password are set.
+    /// Wraps a connection attempt so that it also logs in to etcd, if a user name and password are set.
     fn with_login(&self, dialled: DialFuture) -> DialFuture {
         let Some(login) = self.login.lock().clone() else { return dialled };
         Box::pin(async move {

@@ -49,7 +49,7 @@ impl User {
         !self.members_with_data(pod).is_empty()
     }
 
-    /// Returns the IDs of the members that answer in `pod` or have committed Raft entries on its volumes.
+    /// Returns the IDs of the etcd members with data in `pod`: they respond, or have committed entries on its volumes.
     pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
         let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());

@@ -36,7 +36,7 @@ const NAMESPACE_DEFAULT_OBJECTS: [&str; 2] =
 const CERT_MANAGER_ANNOTATION: &str = "cert-manager.io/certificate-name";
 
 pub(super) struct ListedObject {
-    /// `KIND/NAME/UID`.
+    /// Identifies the object, in the form `KIND/NAME/UID`.
     pub(super) identity: String,
     pub(super) name: String,
     /// Whether the object is a PVC or a PersistentVolume.

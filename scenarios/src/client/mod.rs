@@ -84,7 +84,7 @@ pub struct User {
     etcd_user_secret: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with. Kept so that the original manifest can be reapplied.
     original_bootstrap: Mutex<Option<serde_json::Value>>,
-    /// Whether the simulated user has created its own Service, whose label selector must match only members.
+    /// Whether the simulated user has created a Service that selects pods by label. It must select only etcd members.
     has_label_service: Mutex<bool>,
     /// Whether the scenario writes so much data that etcd's backend quota must be raised from 1 GiB to 2 GiB.
     pub(crate) writes_much: Mutex<bool>,

@@ -26,7 +26,7 @@ const ASSUMED_ARCHIVING_DELAY: Duration = Duration::from_secs(45);
 #[derive(Clone, Debug)]
 pub(super) struct RecordedRestoreTarget {
     revision: i64,
-    /// When the target was recorded, as time since the run started.
+    /// When the keys were recorded, as time since the run started.
     at: Duration,
     then: Timestamp,
     keys: BTreeMap<Vec<u8>, RecordedKeyValue>,

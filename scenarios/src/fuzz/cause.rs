@@ -33,7 +33,7 @@ pub struct FailureCause {
     pub what: String,
     /// The rule of the operator's planner that caused the violation or was stuck, if known.
     pub rule: Option<String>,
-    /// The planner action behind the offending request. If no action sent the request, its type, such as `DELETE pods`.
+    /// The planner action that sent the request which violated an invariant, or else a request type like `DELETE pods`.
     pub call: Option<String>,
 }
 

@@ -13,7 +13,7 @@ use crate::{
     scenario::{Action, Instruction, Scenario},
 };
 
-/// Counts a scenario's faults by outcome: injected (`landed`), never injected, or still ahead when the run ended.
+/// How many of a scenario's faults were injected, were missed, or were not yet due when the run ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCounts {
     pub landed: u64,
@@ -44,7 +44,7 @@ impl AddAssign for FaultCounts {
 pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// For each instruction known to have run, in order, the latest time at which it can have run.
+    /// An upper bound on when each executed instruction ran, in the order of `lines`.
     executed_by: Vec<Duration>,
     steps_began: Vec<Duration>,
     /// The time and text of each injection.
@@ -146,8 +146,8 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 }
 
-/// Whether the fault `scheduled`, which kills the operator during a call, really fired. `kills` counts the observed
-/// kills that are not yet matched to a fault; a match decrements its count. Always true for other kinds of fault.
+/// For a fault that kills the operator during a call, returns whether a matching kill was observed. Subtracts that kill
+/// from `kills`, so that it cannot match a second fault. Returns `true` for all other kinds of fault.
 fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let situation = fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call));

@@ -139,8 +139,8 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the last `wait` before index `healed`, where the step heals its faults. Callers insert actions
-/// before this wait, so that the operator has time to update the status before expectations are checked.
+/// Returns the index of the last `wait` before the `heal everything` at `heal_index`. Callers insert actions before
+/// this wait, so that the operator has time to update the status before expectations are checked.
 fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
     let before_heal = &step.instructions[..healed];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))

@@ -31,8 +31,8 @@ impl ScenarioPosition {
     }
 }
 
-/// Returns shortened copies of `scenario`, shortest first. `at` is the point where an invariant was violated. Each copy
-/// stops before a different wait or expectation of that step, then waits until just after `at`.
+/// Returns shortened copies of `scenario`, shortest first. Each is cut at a different wait or expectation in the step
+/// that violated an invariant. A final wait keeps the copy running until just after the violation's position, `at`.
 pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
     let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();

@@ -16,7 +16,7 @@ pub struct DesiredCertificates<'a> {
     pub signers: &'a ClusterCas,
     /// The user-supplied server certificate, if one is configured.
     pub own: Option<&'a ExternalCertificate>,
-    /// The CAs of a joined cluster that members need.
+    /// If this cluster joined an existing etcd cluster, the CAs of that cluster which members still need.
     pub joined: Option<&'a JoinedCas>,
     /// DNS names and IP addresses that clients use to reach members.
     pub names: &'a [String],

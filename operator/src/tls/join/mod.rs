@@ -12,8 +12,8 @@ use super::{
     hex, read_bundle,
 };
 
-/// Limits on each certificate bundle of the join Secret. The operator checks the signatures of every pair of certificates from two
-/// bundles, on the thread that serves all clusters.
+/// The maximum number of certificates per bundle in the join Secret. Validation checks signatures pairwise between two
+/// bundles, so large bundles would block the thread that serves all clusters.
 const MAX_BUNDLE_CERTIFICATES: usize = 16;
 const MAX_BUNDLE_BYTES: usize = 64 << 10;
 
@@ -138,8 +138,8 @@ impl JoinCredentials {
         }
     }
 
-    /// Merges the user's `edited` join Secret into these credentials. An edit never removes a CA, because members or
-    /// clients may depend on it. It also cannot restore the CAs of external members that have left.
+    /// Returns these credentials, updated after the user edited the join Secret. No CA is removed, because members or
+    /// clients may depend on it. Once the external members have left, no CA is added either.
     pub(crate) fn updated_from(&self, edited: Self) -> Self {
         let mut cas = self.cas.clone();
         if !cas.peers.is_empty() {
@@ -154,7 +154,7 @@ impl JoinCredentials {
         Self { cas, former_peer_cas: self.former_peer_cas.clone(), ..edited }
     }
 
-    /// Whether members with the `active` certificates accept peers of the joined cluster.
+    /// Whether this cluster's members, using the certificates in `active`, trust the joined cluster's peer CAs.
     pub(crate) fn are_peers_trusted_by(&self, active: &ActiveCertificates) -> bool {
         self.cas
             .peers
@@ -224,7 +224,7 @@ fn find_cert_for_key(
     found.ok_or(InvalidJoinSecret::KeyMismatch { key, certificate })
 }
 
-/// Appends `signer` to the chain of `leaf` if it is an intermediate CA, because external members may trust only its root.
+/// If `signer` is an intermediate CA, appends it to the chain of `leaf`. External members may trust only the root CA.
 pub(super) fn with_intermediate(mut leaf: CertKeyPair, signer: &CertKeyPair) -> CertKeyPair {
     if !is_chain_signed_by(&signer.certificate, &signer.certificate) {
         leaf.certificate += &signer.certificate;

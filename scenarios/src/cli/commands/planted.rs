@@ -116,7 +116,7 @@ struct BugSearch {
     passes: BTreeMap<u64, bool>,
 }
 
-/// The number of the first built-in scenario in the bug search. Lower numbers are the seeds of generated scenarios.
+/// Run numbers from this value on select a built-in scenario. Lower run numbers are the seeds of generated scenarios.
 const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
 struct BugDetection {

@@ -23,8 +23,8 @@ pub(super) struct RunRecording {
 }
 
 impl RunRecording {
-    /// Records `event` and returns it. An event that ends a scenario step is first given the real time that the step
-    /// took. The times already in the event do not show this, because they may be simulated.
+    /// Records `event` and returns it. If the event ends a scenario step, first adds the step's wall-clock duration.
+    /// The event's other times may be simulated.
     pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
         self.log.record_event(&event);
         match &mut event {

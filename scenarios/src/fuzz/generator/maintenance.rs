@@ -22,12 +22,12 @@ use crate::scenario::{
     slot::SlotValue,
 };
 
-/// First wait in a CA rotation, in milliseconds. It lasts until the members restart with their new certificates, so
-/// that the next faults hit that restart.
+/// Milliseconds that a scenario waits during a CA rotation, so that its next faults hit the members while they restart
+/// with their new certificates.
 const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 
-/// Second wait in a CA rotation, in milliseconds. It lasts until the members restart to stop trusting the old CA, so
-/// that the next faults hit that restart.
+/// Milliseconds that a scenario waits later in a CA rotation, so that its next faults hit the members while they
+/// restart to stop trusting the old CA.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
 /// The probability that a CA rotation step also waits until the old CA is removed. It is low because simulating that

@@ -16,7 +16,8 @@ const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
 const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
-/// The maximum duration of a fault that is slow to simulate. Long enough to trigger the 50 s and 60 s timeouts.
+/// The longest that a slow-to-simulate fault lasts. Exceeds the node monitor grace period (50 s) and the operator's
+/// member timeout (60 s), so that the fault can still trigger both.
 const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
 /// Some faults are timed to end just before or just after one of these timeouts:
@@ -25,10 +26,10 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 /// - 300 s: the operator's learner timeout, and a pod's default toleration of an unreachable node.
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability of enabling a fault kind whose `odds` are 0. Only unscripted scenarios use such kinds.
+/// The probability that a seed enables a fault kind whose definition gives no probability (its `odds` field is 0).
 const DEFAULT_FAULT_KIND_PROBABILITY: f64 = 0.5;
 
-/// Draws faults for an unscripted scenario. Holds the enabled fault kinds and a random number generator.
+/// Picks random faults for an unscripted scenario, which is one made of random user actions.
 pub(super) struct UnscriptedFaults {
     random: SmallRng,
     kinds: Vec<Fault>,
@@ -92,7 +93,7 @@ impl UnscriptedFaults {
         weighted.choose(&mut self.random).copied()
     }
 
-    /// Draws a fault duration: 70% are short, 20% end just before or after a cluster timeout, and 10% are long.
+    /// Picks a fault duration: 70% are short, 20% are close to one of [`CLUSTER_TIMEOUTS_SECS`], and 10% are long.
     fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
         let random = &mut self.random;
         let drawn = match random.random_range(0..10) {

@@ -52,7 +52,7 @@ pub(super) struct Campaign<'a> {
 }
 
 pub(in crate::cli::commands) enum CampaignRole {
-    /// Runs one shard's seeds and writes the result to `folder`. `suite` has the scenario file results of `ci`.
+    /// Runs one shard's seeds and writes the result to `folder`. `suite` holds what `scenarios ci` ran before fuzzing.
     Shard {
         folder: PathBuf,
         suite: Option<SuiteResult>,

@@ -12,13 +12,13 @@ use crate::{
     scenario::Scenario,
 };
 
-/// The fraction of seeds that use the unscripted generator under `--generator mixed`.
+/// With `--generator mixed`, the fraction of seeds that generate random user actions instead of predefined steps.
 const UNSCRIPTED_FRACTION: f64 = 0.75;
 
 /// Generates a campaign's scenarios from seeds, in both the main process and the workers.
 pub(super) struct ScenarioGenerator {
     kind: GeneratorKind,
-    /// The fault kinds that both the scripted and the unscripted generator can inject.
+    /// The fault kinds that every generated scenario may inject, whether its user actions are predefined or random.
     pub(super) kinds: Vec<Fault>,
     /// The fault kinds available to scenarios of random actions: `kinds`, plus those that scripts do not support.
     all_kinds: Vec<Fault>,

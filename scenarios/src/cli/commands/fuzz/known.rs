@@ -17,9 +17,9 @@ use crate::{
 };
 
 impl Campaign<'_> {
-    /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug. A
-    /// marked scenario that does not fail is itself reported as a new failure. Returns those runs, but only for this
-    /// shard's share of the files, so that each is reported once.
+    /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug. Returns
+    /// the runs that unexpectedly did not fail, for reporting as new failures. The files are divided among the shards
+    /// for this purpose, so that only one shard reports each run.
     pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();

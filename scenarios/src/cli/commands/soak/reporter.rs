@@ -33,7 +33,7 @@ pub(super) struct SoakReporter<'a> {
     next: Duration,
     began: Duration,
     beginning: &'a Scenario,
-    /// The totals from before this process started, if it continues a soak run with `--resume`.
+    /// With `--resume`, the totals that the soak run had reached before it was interrupted.
     before: SoakCheckpoint,
     reached: SoakCheckpoint,
     metrics: SoakMetrics,
