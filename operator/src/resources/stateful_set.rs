@@ -90,13 +90,13 @@ pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
 /// The PVC annotation with the time at which a new cluster adopted the PVC.
 pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 
-/// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `by`. The patch fails unless the
-/// PVC still has the given `uid` and resource `version`.
-pub(crate) fn adopt_claim_patch(uid: &str, version: &str, by: &str, now: Timestamp) -> Value {
+/// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `cluster_uid`. The patch fails
+/// unless the PVC still has the given `uid` and resource `version`.
+pub(crate) fn adopt_claim_patch(uid: &str, version: &str, cluster_uid: &str, now: Timestamp) -> Value {
     json!({"metadata": {
         "uid": uid,
         "resourceVersion": version,
-        "labels": {CLUSTER_UID_LABEL: by},
+        "labels": {CLUSTER_UID_LABEL: cluster_uid},
         "annotations": {ADOPTED_AT_ANNOTATION: now.to_string()},
     }})
 }
@@ -123,8 +123,8 @@ pub(crate) fn retain_reclaim_policy_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-pub(crate) fn mark_data_retained_patch(uid: &str, version: &str, how: &str) -> Value {
-    annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: how}))
+pub(crate) fn mark_data_retained_patch(uid: &str, version: &str, retained_object: &str) -> Value {
+    annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: retained_object}))
 }
 
 /// Renders the StatefulSet of the etcd members. To update an existing StatefulSet, the caller must replace the rendered

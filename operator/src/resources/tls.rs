@@ -341,9 +341,9 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificate
 }
 
 /// Whether a CA bundle ConfigMap contains at least one active client CA and at least one active peer CA.
-pub(crate) fn contains_active_cas(list: &ConfigMap, active: &ActiveCertificates) -> bool {
+pub(crate) fn contains_active_cas(bundle: &ConfigMap, active: &ActiveCertificates) -> bool {
     let has = |key: &str, cas: &[String]| {
-        let text = list.data.as_ref().and_then(|data| data.get(key));
+        let text = bundle.data.as_ref().and_then(|data| data.get(key));
         text.is_some_and(|text| cas.iter().any(|signer| text.contains(signer)))
     };
     has(CA_BUNDLE_KEY, &active.accepted) && has(PEER_CA_BUNDLE_KEY, &active.peers_accepted)

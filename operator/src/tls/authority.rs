@@ -259,23 +259,23 @@ impl CertKeyPair {
 fn generate_ca(
     cluster: &str,
     now: Timestamp,
-    time: SignedDuration,
+    lifetime: SignedDuration,
 ) -> Result<CertKeyPair, TlsError> {
-    generate_ca_with_key(&generate_key()?, cluster, now, time)
+    generate_ca_with_key(&generate_key()?, cluster, now, lifetime)
 }
 
 pub(super) fn generate_ca_with_key(
     key: &KeyPair,
     cluster: &str,
     now: Timestamp,
-    time: SignedDuration,
+    lifetime: SignedDuration,
 ) -> Result<CertKeyPair, TlsError> {
     let mut params = CertificateParams::default();
     params.distinguished_name =
         common_name(&(cluster.to_owned() + &ca_name_suffix(key.der_bytes())));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    set_validity(&mut params, now, time);
+    set_validity(&mut params, now, lifetime);
     Ok(CertKeyPair { certificate: params.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 

@@ -8,7 +8,7 @@ use super::{
     DesiredStateInputs, EtcdRelease, InvalidSpec, LastValidSpec, apply_downgrade,
     client_certificates::{keep_client_certs_for_operator_login, keep_client_certs_required},
     defaults::apply_defaults,
-    validate_without_hash,
+    validate_without_template_hash,
 };
 use crate::{
     api::{EtcdCluster, PeerConnections},
@@ -30,7 +30,7 @@ pub(crate) fn desired_state(
     inputs: &DesiredStateInputs<'_>,
 ) -> Result<Desired, InvalidSpec> {
     let (cluster, setup) = (&*valid.cluster, inputs.setup);
-    let mut desired = valid.add_fallback_details(validate_without_hash(cluster, &setup.domain)?);
+    let mut desired = valid.add_fallback_details(validate_without_template_hash(cluster, &setup.domain)?);
     desired.identity.volumes.clone_from(&inputs.live.volumes);
     apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
@@ -54,7 +54,7 @@ pub(crate) fn desired_state(
         joins && !cluster.is_bootstrapped() || has_external_members(cluster, &desired);
     let is_secure = over_tls && (!joins || desired.trusts_joined_peers);
     let initial = if is_secure { PeerConnections::Secure } else { PeerConnections::Plain };
-    let adopted = adopted_peer_mode(inputs.live).filter(|_| over_tls);
+    let adopted = peer_tls_of_adopted_pvcs(inputs.live).filter(|_| over_tls);
     // While a join is refused, the user may still correct the Secret, so the mode in the status is not final.
     let is_undecided = joins
         && !cluster.is_bootstrapped()
@@ -94,7 +94,7 @@ fn check_can_run_without_tls(
 
 /// For a cluster that adopts the PVCs of a deleted cluster, returns whether the deleted cluster used TLS between peers.
 /// Reads this from an annotation on the PVCs.
-fn adopted_peer_mode(live: &LiveObjects) -> Option<PeerConnections> {
+fn peer_tls_of_adopted_pvcs(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| {
         claim.annotations().get(MEMBER_ANNOTATION)?.parse::<MemberAnnotation>().ok()

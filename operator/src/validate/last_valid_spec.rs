@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{Desired, InvalidSpec, validate_without_hash};
+use super::{Desired, InvalidSpec, validate_without_template_hash};
 use crate::{
     api::{EtcdCluster, EtcdClusterSpec, Maintenance, PodTemplate, RetentionPolicy, SpecError},
     cluster::identity::DEFAULT_DOMAIN,
@@ -64,11 +64,11 @@ pub(crate) fn resolve_valid_spec<'a>(
     let text = set.and_then(|set| set.annotations().get(LAST_VALID_SPEC_ANNOTATION));
     let last = text.and_then(|text| serde_json::from_str::<StoredLastValidSpec>(text).ok());
     let last_spec = last.as_ref().map(|it| &it.spec);
-    let checked = validate_without_hash(cluster, DEFAULT_DOMAIN);
+    let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
     let checked = checked.and_then(|_| check_newer_validation_rules(cluster, last_spec));
     let Err(invalid) = checked else { return Ok(restore_pruned_fields(cluster, last)) };
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
-    let earlier = earlier.filter(|it| validate_without_hash(it, DEFAULT_DOMAIN).is_ok());
+    let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
     let mut earlier = earlier.ok_or_else(|| invalid.clone())?;
     if cluster.spec.storage.retention_policy == RetentionPolicy::Retain {
         // An unrecognized policy also parses as `Retain`. That is the safe choice: retained volumes can still
@@ -136,7 +136,7 @@ fn with_current_encryption(
     let encryption = written.backup.as_ref()?.encryption.clone().filter(|_| is_clear)?;
     let mut cluster = earlier.clone();
     cluster.spec.backup.as_mut()?.encryption = Some(encryption);
-    validate_without_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
+    validate_without_template_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
 /// Suspends backups if the current, invalid spec (`written`) asks for encryption and the last valid spec (`earlier`)

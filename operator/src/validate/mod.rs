@@ -107,7 +107,7 @@ pub enum InvalidSpec {
 /// # Errors
 /// See [`InvalidSpec`]; each error names the field and the allowed values.
 pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
-    let mut desired = validate_without_hash(cluster, domain)?;
+    let mut desired = validate_without_template_hash(cluster, domain)?;
     desired.template_hash = resources::template_hash(&desired);
     Ok(desired)
 }
@@ -140,7 +140,7 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
 }
 
 /// Like [`validate`], but does not compute the pod template hash, so that the caller can first change other fields.
-fn validate_without_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
+fn validate_without_template_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
     let target = validate_fields(spec)?;
     let VersionChoice { version, version_refused, mut refused, downgrade, image } =
@@ -270,18 +270,18 @@ pub(crate) fn image_repository(image: &str) -> &str {
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for etcd version `runs`. This is normally `image` with the tag `v{runs}`. As an exception, if
-/// `runs` equals the spec's version (`target`), any tag or digest in `image` is kept, because the user's registry may
-/// have its own tag format.
+/// Returns the image for etcd version `member_version`. This is normally `image` with the tag `v{member_version}`. As
+/// an exception, if `member_version` equals the spec's version (`target`), any tag or digest in `image` is kept,
+/// because the user's registry may have its own tag format.
 fn image_for_version(
     image: &str,
     target: EtcdVersion,
-    runs: EtcdVersion,
+    member_version: EtcdVersion,
 ) -> Result<String, InvalidSpec> {
     let repository = image_repository(image);
     let tag = &image[repository.len()..];
-    if tag.is_empty() || target != runs {
-        return Ok(format!("{repository}:v{runs}"));
+    if tag.is_empty() || target != member_version {
+        return Ok(format!("{repository}:v{member_version}"));
     }
     match version_from_image(image) {
         Some(version) if version != target => {

@@ -9,12 +9,12 @@ use std::{
 
 static ACTIVE_MUTANT: LazyLock<Option<usize>> =
     LazyLock::new(|| env::var("MUTANT").ok()?.parse().ok());
-static LOGS_REACHED_MUTANTS: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
+static SHOULD_LOG_REACHED_MUTANTS: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
 static LOGGED_MUTANTS: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Returns `forced` if mutant `id` is active, and the guard's `original` value otherwise.
 pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
-    if forced != original && *LOGS_REACHED_MUTANTS {
+    if forced != original && *SHOULD_LOG_REACHED_MUTANTS {
         log_reached_mutant(id);
     }
     if *ACTIVE_MUTANT == Some(id) { forced } else { original }

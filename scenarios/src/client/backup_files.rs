@@ -10,7 +10,7 @@ use simulator::etcd::Disk;
 #[must_use]
 pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenBehavior> {
     // In-memory file operations complete immediately.
-    scan_manifests(&*volume.non_etcd_files()).now_or_never().unwrap_or_default()
+    find_incomplete_backups(&*volume.non_etcd_files()).now_or_never().unwrap_or_default()
 }
 
 /// Whether `path` exists on the volume.
@@ -21,7 +21,7 @@ pub fn has_file(volume: &Disk, path: &str) -> bool {
     found.now_or_never().unwrap_or_default()
 }
 
-async fn scan_manifests(files: &dyn ObjectStore) -> Vec<ForbiddenBehavior> {
+async fn find_incomplete_backups(files: &dyn ObjectStore) -> Vec<ForbiddenBehavior> {
     let listed = files.list(None).try_collect::<Vec<_>>().await;
     let mut violations = Vec::new();
     for file in listed.unwrap_or_default() {

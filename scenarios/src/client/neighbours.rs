@@ -47,7 +47,7 @@ impl User {
         cluster: &Cluster,
         count: u32,
     ) -> WorldResult {
-        let kubernetes = self.kubernetes_for_neighbours()?;
+        let kubernetes = self.simulated_kubernetes_or_error()?;
         let is_running = std::mem::replace(&mut *self.has_hanging_endpoint.lock(), true);
         if !is_running {
             start_hanging_endpoint(kubernetes).await.map_err(|error| {
@@ -70,7 +70,7 @@ impl User {
         self.create_neighbour(cluster, "joining", join_patch(&service)).await
     }
 
-    fn kubernetes_for_neighbours(&self) -> UserResult<&Kubernetes> {
+    fn simulated_kubernetes_or_error(&self) -> UserResult<&Kubernetes> {
         let is_simulated = self.world.pods().is_some() && self.world.program().is_none();
         let kubernetes = self.world.kubernetes().filter(|_| is_simulated);
         kubernetes.ok_or_else(|| self.unsupported_in_world_error("create a neighbour"))
@@ -78,7 +78,7 @@ impl User {
 
     /// Creates an EtcdCluster in another namespace: a one-member copy of `cluster` without TLS, with `patch` merged in.
     async fn create_neighbour(&self, cluster: &Cluster, suffix: &str, patch: Value) -> WorldResult {
-        self.kubernetes_for_neighbours()?;
+        self.simulated_kubernetes_or_error()?;
         let has_namespace = std::mem::replace(&mut *self.has_neighbours.lock(), true);
         if !has_namespace {
             let metadata = json!({"name": NEIGHBOUR_NAMESPACE});

@@ -29,8 +29,8 @@ impl UserObjectAsCreated {
     }
 }
 
-fn resource_type(own: &UserObject) -> GroupVersionKindPlural {
-    match own.kind {
+fn resource_type(object: &UserObject) -> GroupVersionKindPlural {
+    match object.kind {
         UserObjectKind::ConfigMap => CONFIG_MAPS,
         UserObjectKind::Service => SERVICES,
         UserObjectKind::PodDisruptionBudget => DISRUPTION_BUDGETS,

@@ -28,7 +28,7 @@ pub fn churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     now: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, now) = (comparable_counts(baseline), comparable_counts(now));
+    let (baseline, now) = (normalize_object_counts(baseline), normalize_object_counts(now));
     let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&now));
     let mut more = Vec::new();
     for (object, churn) in now {
@@ -49,7 +49,7 @@ pub fn churn_above_baseline(
     more
 }
 
-fn comparable_counts(churn: &ChurnCounts) -> ChurnCounts {
+fn normalize_object_counts(churn: &ChurnCounts) -> ChurnCounts {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
         let counts = COMPARED_RESOURCE_KINDS.contains(&kind);

@@ -206,7 +206,7 @@ fn set_initial_size(scenario: &mut Scenario, size: u32) {
 fn simpler_instructions(instruction: &Instruction) -> Vec<Instruction> {
     let Instruction::Do(action) = instruction else { return Vec::new() };
     let simpler: Vec<Action> = match action {
-        Action::Wait(span) => shorter_spans(*span).into_iter().map(Action::Wait).collect(),
+        Action::Wait(span) => shorter_durations(*span).into_iter().map(Action::Wait).collect(),
         Action::Strike(fault) => simpler_faults(*fault).into_iter().map(Action::Strike).collect(),
         _ => Vec::new(),
     };
@@ -217,13 +217,13 @@ fn simpler_faults(scheduled: ScheduledFault) -> Vec<ScheduledFault> {
     let ScheduledFault { trigger, fault } = scheduled;
     let delays = match trigger {
         FaultTrigger::Now => vec![],
-        FaultTrigger::In(span) => shorter_spans(span),
+        FaultTrigger::In(span) => shorter_durations(span),
         FaultTrigger::Every(span, _) => vec![span],
         FaultTrigger::When(_) => vec![Span::SECOND],
     };
     let after = |delay| ScheduledFault { trigger: FaultTrigger::In(delay), fault };
     let mut simpler: Vec<_> = delays.into_iter().map(after).collect();
-    for span in fault.duration().map(shorter_spans).into_iter().flatten() {
+    for span in fault.duration().map(shorter_durations).into_iter().flatten() {
         simpler.push(ScheduledFault { trigger, fault: fault.with_duration(span) });
     }
     if let Some((nth, call)) = fault.trigger_call() {
@@ -235,7 +235,7 @@ fn simpler_faults(scheduled: ScheduledFault) -> Vec<ScheduledFault> {
 }
 
 /// Returns a tenth and a half of `span`, omitting values below 500 ms.
-fn shorter_spans(span: Span) -> Vec<Span> {
+fn shorter_durations(span: Span) -> Vec<Span> {
     let millis = u64::try_from(span.duration().as_millis()).unwrap_or(u64::MAX);
     let parts = [millis / 10, millis / 2].into_iter().filter(|part| *part >= 500);
     parts.filter_map(|part| Span::from_millis(part / 100 * 100)).collect()

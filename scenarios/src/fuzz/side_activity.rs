@@ -67,12 +67,12 @@ fn first_heal_index(step: &Step) -> Option<usize> {
 }
 
 /// Inserts a change of the client TLS mode into a random step, before its faults are healed.
-pub(super) fn switch_tls(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
+pub(super) fn add_tls_mode_change(steps: &mut [Step], has_tls: bool, random: &mut SmallRng) {
     let other = if has_tls { &DISABLE_TLS } else { &REQUIRE_TLS };
     let mode = [other, &PREFER_TLS].choose(random).copied();
     let chosen = pick_step_with_faults(steps, random, |_| true);
     let Some(((step, healed), mode)) = chosen.zip(mode) else { return };
-    let Some(before) = last_wait_index(step, healed) else { return };
+    let Some(before) = last_wait_before_heal(step, healed) else { return };
     let at = random.random_range(0..=before);
     if !random.random_bool(CERT_MANAGER_PROBABILITY) {
         return step.instructions.insert(at, mode.to_instruction());
@@ -102,7 +102,7 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
     };
     let chosen = pick_step_with_faults(steps, random, is_random_change_step);
     let Some((step, healed)) = chosen else { return };
-    let at = random.random_range(0..=last_wait_index(step, healed).unwrap_or(0));
+    let at = random.random_range(0..=last_wait_before_heal(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.to_instruction()));
     step.instructions.insert(at, first.to_instruction());
 }
@@ -141,8 +141,8 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
 
 /// Returns the index of the last `wait` before the `heal everything` at `heal_index`. Callers insert actions before
 /// this wait, so that the operator has time to update the status before expectations are checked.
-fn last_wait_index(step: &Step, healed: usize) -> Option<usize> {
-    let before_heal = &step.instructions[..healed];
+fn last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
+    let before_heal = &step.instructions[..heal_index];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
 }
 

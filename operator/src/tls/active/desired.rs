@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use crate::tls::{
     CertKeyPair, ClusterCas, ExternalCertificate, JoinedCas, RotatingCa, TlsError,
     authority::CertificateSubject,
-    join::{extend_without_duplicates, with_intermediate},
+    join::{extend_without_duplicates, with_intermediate_ca},
 };
 
 /// Inputs that determine which certificates a cluster should have.
@@ -66,7 +66,7 @@ impl DesiredCertificates<'_> {
         subject: &CertificateSubject<'_>,
     ) -> Result<CertKeyPair, TlsError> {
         match self.joined_peer_signer() {
-            Some(signer) => Ok(with_intermediate(signer.issue(subject, self.now)?, signer)),
+            Some(signer) => Ok(with_intermediate_ca(signer.issue(subject, self.now)?, signer)),
             None => self.signers.peers.issue(subject, self.now),
         }
     }

@@ -225,7 +225,7 @@ fn find_cert_for_key(
 }
 
 /// If `signer` is an intermediate CA, appends it to the chain of `leaf`. External members may trust only the root CA.
-pub(super) fn with_intermediate(mut leaf: CertKeyPair, signer: &CertKeyPair) -> CertKeyPair {
+pub(super) fn with_intermediate_ca(mut leaf: CertKeyPair, signer: &CertKeyPair) -> CertKeyPair {
     if !is_chain_signed_by(&signer.certificate, &signer.certificate) {
         leaf.certificate += &signer.certificate;
     }

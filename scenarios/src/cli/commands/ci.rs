@@ -19,7 +19,7 @@ use crate::{
 const JOB_SUMMARY_ENV: &str = "GITHUB_STEP_SUMMARY";
 
 pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
-    let (scenarios, campaign_options) = run_and_fuzz_options(options)?;
+    let (scenarios, campaign_options) = split_into_run_and_fuzz_args(options)?;
     remove_old_shard_result(options)?;
     let reports = run::run_scenarios(&scenarios)?;
     let counted = reports.iter().map(crate::report::Report::effective_verdict);
@@ -64,7 +64,7 @@ pub(super) fn publish_summary(folder: &Path, page: &str) -> Result<(), CommandEr
     Ok(())
 }
 
-fn run_and_fuzz_options(options: &CiArgs) -> Result<(RunArgs, FuzzArgs), CommandError> {
+fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs), CommandError> {
     let shard = format!("{}/{}", options.shard.index + 1, options.shard.of);
     let file = |name: &str| options.out.join(name).to_string_lossy().into_owned();
     let (junit, html) = (file("scenarios.xml"), file("scenarios.html"));

@@ -29,8 +29,8 @@ const TABLE_ROWS: [TableRow; 10] = [
     ("wall-clock seconds per day", |soak| soak.format_per_day("/wall_s")),
     ("faults per day", |soak| soak.format_per_day("/faults")),
     ("writes per day", |soak| soak.format_per_day("/clients/acknowledged")),
-    ("longest stall, s", |soak| soak.format_divided_by("/longest_stall_ms", 1_000.0)),
-    ("memory, MiB", |soak| soak.format_divided_by("/resident_kib", 1_024.0)),
+    ("longest stall, s", |soak| soak.format_scaled_metric("/longest_stall_ms", 1_000.0)),
+    ("memory, MiB", |soak| soak.format_scaled_metric("/resident_kib", 1_024.0)),
     ("verdict", |soak| format_json_value(&soak.verdict["verdict"])),
 ];
 
@@ -83,11 +83,11 @@ impl SoakRun {
     }
 
     fn format_per_day(&self, pointer: &str) -> String {
-        self.format_divided_by(pointer, self.simulated_days().max(f64::EPSILON))
+        self.format_scaled_metric(pointer, self.simulated_days().max(f64::EPSILON))
     }
 
-    fn format_divided_by(&self, pointer: &str, of: f64) -> String {
-        format!("{:.1}", self.number_in_last_report(pointer) / of)
+    fn format_scaled_metric(&self, pointer: &str, divisor: f64) -> String {
+        format!("{:.1}", self.number_in_last_report(pointer) / divisor)
     }
 }
 

@@ -155,7 +155,7 @@ impl BugSearch {
         // Prefer the scaling scenario: it has no faults, so it is already small.
         let detection = by_walk.or(by_seed).or(by_file);
         let smallest =
-            detection.as_ref().map(|detection| shrink_detecting_scenario(detection, bug));
+            detection.as_ref().map(|detection| shrink_failing_scenario(detection, bug));
         let symptom = detection.map(|detection| detection.failed.symptom);
         BugScore {
             name: bug.name,
@@ -188,7 +188,7 @@ fn seed_for_run(run: u64) -> u64 {
     if run < BUILT_IN_RUN_OFFSET { run.max(1) } else { 1 }
 }
 
-fn shrink_detecting_scenario(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {
+fn shrink_failing_scenario(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {
     let (seed, symptom) = (detection.seed, &detection.failed.symptom);
     let until = real_monotonic_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {

@@ -54,24 +54,24 @@ fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<S
     })
 }
 
-fn find_recorded_run(what: &str) -> Result<RecordedRun, CommandError> {
-    if !Path::new(what).is_file() {
-        return find_run_in_text_output(what).ok_or_else(|| nothing_to_replay_error(what));
+fn find_recorded_run(input: &str) -> Result<RecordedRun, CommandError> {
+    if !Path::new(input).is_file() {
+        return find_run_in_text_output(input).ok_or_else(|| nothing_to_replay_error(input));
     }
-    let text = text::read_file(Path::new(what))
-        .map_err(|error| bad_input(format!("failed to read {what}: {error}")))?;
+    let text = text::read_file(Path::new(input))
+        .map_err(|error| bad_input(format!("failed to read {input}: {error}")))?;
     if parse(&text).is_ok() {
         // The scenario file contains its own seed.
-        let words = ["scenarios", "run", what].map(str::to_owned);
+        let words = ["scenarios", "run", input].map(str::to_owned);
         return Ok(RecordedRun { line: reproduce::join(&words), trace_hash: None });
     }
     let found = find_in_json_report(&text).or_else(|| find_run_in_text_output(&text));
-    found.ok_or_else(|| nothing_to_replay_error(what))
+    found.ok_or_else(|| nothing_to_replay_error(input))
 }
 
-fn nothing_to_replay_error(what: &str) -> CommandError {
+fn nothing_to_replay_error(input: &str) -> CommandError {
     bad_input(format!(
-        "there is nothing to replay in `{what}`\n  pass the command that a run printed after \
+        "there is nothing to replay in `{input}`\n  pass the command that a run printed after \
          `reproduce:` (in quotes), or a file that contains a run's output or JSON report"
     ))
 }

@@ -100,11 +100,12 @@ fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
     scheduled_faults.collect()
 }
 
-/// Returns copies of the fault written in `text`, one at each multiple of `every` within a run that lasts `took`.
+/// Returns copies of the fault written in `text`, one at each multiple of `every` within a run that lasts
+/// `run_duration`.
 fn faults_at_intervals(
     text: &str,
     every: Span,
-    took: Duration,
+    run_duration: Duration,
 ) -> Result<Vec<ScheduledFault>, CommandError> {
     let line = lexer::split_words(text).unwrap_or_default();
     let read = matching::parse_statement(&line, sentence::FileSection::Step);
@@ -119,7 +120,7 @@ fn faults_at_intervals(
         )));
     }
     let every = every.duration().as_millis();
-    let times = (1..=took.as_millis() / every.max(1)).filter_map(|number| {
+    let times = (1..=run_duration.as_millis() / every.max(1)).filter_map(|number| {
         let span = Span::from_millis(u64::try_from(number * every).ok()?)?;
         Some(ScheduledFault { trigger: FaultTrigger::In(span), fault })
     });

@@ -18,7 +18,7 @@ pub fn summarize_run(run: &ScoredRun) -> String {
     failed.fold(end, |text, aspect| format!("{text}, fails the {} checks", aspect.name()))
 }
 
-fn labelled_run_problems(run: &ScoredRun) -> Vec<(&str, &String)> {
+fn problems_by_category(run: &ScoredRun) -> Vec<(&str, &String)> {
     let wrong = run.wrong.iter().map(|(aspect, what)| (aspect.name(), what));
     let never_came = run.never_came.iter().map(|fault| ("not injected", fault));
     wrong.chain(run.not_judged.iter().map(|why| ("inconclusive", why))).chain(never_came).collect()
@@ -30,9 +30,9 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
     let mut text = String::new();
     for card in cards {
-        for run in card.runs.iter().filter(|run| !labelled_run_problems(run).is_empty()) {
+        for run in card.runs.iter().filter(|run| !problems_by_category(run).is_empty()) {
             text += &format!("{}, {}\n", card.operator, run.story);
-            let problems = labelled_run_problems(run).into_iter();
+            let problems = problems_by_category(run).into_iter();
             text.extend(problems.map(|(heading, what)| line(heading, what)));
             text += &line("reproduce:", &run.reproduce);
         }
@@ -88,7 +88,7 @@ fn render_run_details(run: &ScoredRun) -> String {
         (None, true) => "pass",
         (_, false) => "fail",
     };
-    let found = labelled_run_problems(run)
+    let found = problems_by_category(run)
         .into_iter()
         .map(|(heading, what)| format!("<p>{heading}: {}</p>", escape_markup(what)));
     let link =

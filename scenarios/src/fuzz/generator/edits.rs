@@ -55,7 +55,7 @@ impl ScenarioGenerator {
         self.push_action(edits, UPGRADE.with_args([SlotValue::Version(version)]));
     }
 
-    pub(super) fn push_random_scale(&mut self, edits: &mut Vec<Instruction>) {
+    pub(super) fn push_random_size_change(&mut self, edits: &mut Vec<Instruction>) {
         let sizes = [0, 1, 1, 1, 2, 3, 3, 3, 3, 4, 5, 5, 5];
         let may_be = |it: &u32| *it != self.desired_size() && *it >= self.fewest;
         let candidates: Vec<u32> = sizes.into_iter().filter(may_be).collect();

@@ -43,7 +43,7 @@ impl ScenarioGenerator {
         let mut instructions = vec![PAUSE.to_instruction()];
         instructions.extend(wait_for_in_flight_work());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
-        self.push_random_scale(&mut instructions);
+        self.push_random_size_change(&mut instructions);
         instructions.extend(self.random_wait());
         instructions.push(RESUME.to_instruction());
         self.push_convergence_checks(&mut instructions, true);

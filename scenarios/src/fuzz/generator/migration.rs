@@ -70,7 +70,7 @@ impl ScenarioGenerator {
 /// If the first step joins an external etcd cluster, randomly gives that cluster TLS or a password. May also configure
 /// a backup store or delete the join settings, just before the external members' removal is approved. Returns whether
 /// the join needs a Secret, in which case the scenario must not change the TLS mode.
-pub(in crate::fuzz) fn vary_join(steps: &mut [Step], random: &mut SmallRng) -> bool {
+pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
     let (Some((start, size)), Some((approval, _))) =
         (find_action(lines, &RUN_EXTERNAL_CLUSTER), find_action(lines, &APPROVE_EXTERNAL_REMOVAL))

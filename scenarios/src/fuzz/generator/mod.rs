@@ -19,7 +19,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
-pub(super) use self::migration::vary_join;
+pub(super) use self::migration::randomize_join_settings;
 use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, ResizeDirection};
 use super::swarm::FaultGenerator;
 use crate::scenario::{
@@ -149,10 +149,10 @@ impl ScenarioGenerator {
         let mut edits = Vec::new();
         let what = self.random.random_range(0..10);
         if what < 7 {
-            self.push_random_scale(&mut edits);
+            self.push_random_size_change(&mut edits);
             if self.random.random_bool(0.3) {
                 self.push_short_wait(&mut edits);
-                self.push_random_scale(&mut edits);
+                self.push_random_size_change(&mut edits);
             }
         }
         if (6..9).contains(&what) {

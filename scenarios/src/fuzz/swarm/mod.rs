@@ -18,7 +18,7 @@ use chaos::{
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 use simulator::determinism::Seed;
 
-use self::unscripted::UnscriptedFaults;
+use self::unscripted::UnscriptedFaultPicker;
 pub use crate::compat::fuzz_swarm::*;
 
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
@@ -30,22 +30,23 @@ pub struct FaultGenerator {
     allowed: Vec<Fault>,
     /// The fault kinds that can currently be drawn: a random subset of `allowed`.
     kinds: Vec<Fault>,
-    unscripted: UnscriptedFaults,
+    unscripted: UnscriptedFaultPicker,
 }
 
 impl FaultGenerator {
-    /// Creates a generator that draws from a random subset of the fault kinds in `of`.
+    /// Creates a generator that draws from a random subset of `allowed_kinds`.
     #[must_use]
-    pub fn new(seed: Seed, of: &[Fault]) -> Self {
+    pub fn new(seed: Seed, allowed_kinds: &[Fault]) -> Self {
         let mut random = seed.stream("swarm");
-        let allowed = of.to_vec();
-        let of: Vec<Fault> = of.iter().copied().filter(|kind| kind.definition().is_drawn).collect();
-        let mut kinds = of.clone();
+        let allowed = allowed_kinds.to_vec();
+        let drawable: Vec<Fault> =
+            allowed_kinds.iter().copied().filter(|kind| kind.definition().is_drawn).collect();
+        let mut kinds = drawable.clone();
         kinds.retain(|kind| random.random_bool(kind.definition().odds));
         if kinds.is_empty() {
-            kinds.extend(of.choose(&mut random));
+            kinds.extend(drawable.choose(&mut random));
         }
-        let unscripted = UnscriptedFaults::new(seed, &allowed);
+        let unscripted = UnscriptedFaultPicker::new(seed, &allowed);
         Self { random, allowed, kinds, unscripted }
     }
 

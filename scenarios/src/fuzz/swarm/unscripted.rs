@@ -30,12 +30,12 @@ const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 const DEFAULT_FAULT_KIND_PROBABILITY: f64 = 0.5;
 
 /// Picks random faults for an unscripted scenario, which is one made of random user actions.
-pub(super) struct UnscriptedFaults {
+pub(super) struct UnscriptedFaultPicker {
     random: SmallRng,
     kinds: Vec<Fault>,
 }
 
-impl UnscriptedFaults {
+impl UnscriptedFaultPicker {
     pub(super) fn new(seed: Seed, allowed: &[Fault]) -> Self {
         let mut random = seed.stream("unscripted faults");
         let mut kinds = allowed.to_vec();

@@ -31,7 +31,7 @@ pub(in crate::fuzz) fn check_scenario_is_passable(scenario: &Scenario) -> Result
             }
             Instruction::Do(Action::Heal) => drop(state.obstacles.remove(&OperatorBlocker::Fault)),
             Instruction::Expect(Expectation::Oracle { oracle, .. }) => {
-                state.check_oracle_is_passable(oracle)?
+                state.check_expectation_is_passable(oracle)?
             }
             Instruction::Do(Action::Wait(_)) | Instruction::Expect(_) => {}
         }
@@ -88,7 +88,7 @@ impl<'a> PassabilityChecker<'a> {
         Ok(())
     }
 
-    fn check_oracle_is_passable(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
+    fn check_expectation_is_passable(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
         let reaction = self.done.iter().rev().find_map(|line| match line {
             Instruction::Do(Action::User(action)) => {
                 let policies = [&FOLLOW_ALL_STATUS_ADVICE, &FOLLOW_URGENT_ADVICE, &IGNORE_ADVICE];

@@ -160,7 +160,7 @@ impl<'a> Campaign<'a> {
         }
         self.tally.add_run(&result.attempt);
         self.tally.cpu_ms += result.cpu_ms;
-        let is_new_failure = !passed && !self.count_if_known_failure(&result.attempt);
+        let is_new_failure = !passed && !self.record_if_known_failure(&result.attempt);
         if is_new_failure {
             self.save_failure(result)?;
         }

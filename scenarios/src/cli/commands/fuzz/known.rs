@@ -67,7 +67,7 @@ impl Campaign<'_> {
     }
 
     /// If the failure has a known cause, counts it under that cause and returns `true`.
-    pub(super) fn count_if_known_failure(&mut self, failed: &FuzzRunResult) -> bool {
+    pub(super) fn record_if_known_failure(&mut self, failed: &FuzzRunResult) -> bool {
         let Some(known) = self.known.iter_mut().find(|known| known.cause == failed.cause) else {
             return false;
         };

@@ -91,7 +91,7 @@ impl Campaign<'_> {
             result.known.into_iter().for_each(|known| self.add_known_cause(known));
             failures.extend(result.found);
         }
-        failures.retain(|found| !self.count_if_known_failure(&found.attempt));
+        failures.retain(|found| !self.record_if_known_failure(&found.attempt));
         self.found = failures;
     }
 
