@@ -311,6 +311,13 @@ prefixes:
   - reaches: disarm CORRUPT alarms
     spec: {size: 3, options: {flags: {corrupt-check-time: 30s}}}
     lines: [wait 10s, flip a bit in the database of a follower, wait 30s]
+  # The random operations then overlap with the replacement.
+  - reaches: replace outdated volumes
+    spec: {size: 3, storage: {size: 2Gi}, maintenance: null}
+    lines: [wait 15s, "patch the spec with {storage: {size: 1Gi}}", wait 5s]
+  - reaches: update the volume claim template
+    spec: {size: 3, storage: {storageClassName: standard}, maintenance: null}
+    lines: [wait 15s, "patch the spec with {storage: {storageClassName: fast}}", wait 5s]
 
 # Prerequisites for a row's value. One line of an entry is chosen per scenario.
 prerequisites:
