@@ -54,7 +54,8 @@ pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>
         .map_err(|error| format!("prepare the cluster: {}", error.0))?;
     let PrepareOutcome::Here(world) = prepared else {
         return Err("prepare the cluster: the setup ran in a child process, which this benchmark \
-                    does not support".into());
+                    does not support"
+            .into());
     };
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {

@@ -38,14 +38,20 @@ impl Observation {
         for pod in &self.pods {
             if !is_same_quantity(pod.memory_limit.as_deref(), resource.memory_limit.as_deref()) {
                 let (limit, desired) = (shown(&pod.memory_limit), shown(&resource.memory_limit));
-                return Err(format!("pod {} has memory limit {limit}, expected {desired}", pod.name));
+                return Err(format!(
+                    "pod {} has memory limit {limit}, expected {desired}",
+                    pod.name
+                ));
             }
             if pod.volume_going {
                 return Err(format!("the PVC of pod {} is terminating", pod.name));
             }
             let classes = pod.storage_class.as_ref().zip(resource.storage_class.as_ref());
             if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
-                return Err(format!("the PVC of pod {} has StorageClass {class}, expected {desired}", pod.name));
+                return Err(format!(
+                    "the PVC of pod {} has StorageClass {class}, expected {desired}",
+                    pod.name
+                ));
             }
             let (size, desired) = (&pod.volume_size, &resource.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
@@ -84,11 +90,14 @@ impl Observation {
         for pod in &self.pods {
             let list = pod.member.as_ref().and_then(|member| member.list.as_ref());
             let list = list.filter(|list| list.linearizable);
-            let list =
-                list.ok_or_else(|| format!("member {} returned no linearizable member list", pod.name))?;
+            let list = list.ok_or_else(|| {
+                format!("member {} returned no linearizable member list", pod.name)
+            })?;
             if list.ids() != ids || list.voter_ids() != ids {
                 let name = &pod.name;
-                return Err(format!("{name} reports a member list that differs from the running voters"));
+                return Err(format!(
+                    "{name} reports a member list that differs from the running voters"
+                ));
             }
         }
         if count == 0 {

@@ -21,6 +21,9 @@ impl fmt::Display for Violation {
     }
 }
 
-fn serialize_as_millis<S: serde::Serializer>(at: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_as_millis<S: serde::Serializer>(
+    at: &Duration,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.serialize_u128(at.as_millis())
 }

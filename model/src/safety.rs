@@ -18,8 +18,10 @@ pub enum BrokenRule {
     #[error("the operator's own safety check rejects its plan: {0}")]
     Audit(String),
     /// The action costs the cluster its quorum.
-    #[error("the operator's action makes the cluster lose quorum: only {live} of {voters} voters \
-        are left running")]
+    #[error(
+        "the operator's action makes the cluster lose quorum: only {live} of {voters} voters \
+        are left running"
+    )]
     Quorum {
         /// The number of voters that are running after the action.
         live: usize,

@@ -83,7 +83,7 @@ fn a_kubeconfig_that_is_not_there_is_named() {
         scenarios(&["run", "walk-1-3-5-3-1", "--world", "kube", "--kubeconfig", "/no/such/config"]);
     assert_eq!(output.status.code(), Some(64));
     let text = stderr(&output);
-    assert!(text.contains("failed to find a cluster"), "{text}");
+    assert!(text.contains("failed to find a Kubernetes cluster"), "{text}");
     assert!(text.contains("/no/such/config"), "{text}");
 }
 

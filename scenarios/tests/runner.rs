@@ -415,16 +415,18 @@ fn a_fault_that_has_tested_nothing_is_told_with_why() {
     };
     assert_eq!(
         untested(" in 30s: kill the leader\n wait 20s"),
-        ["never triggered because the run ended first: `in 30s: kill the leader`"]
+        ["the fault `in 30s: kill the leader` never triggered because the run ended first"]
     );
     assert_eq!(
         untested(" in 30s: kill the leader\n take the API server away for 4h\n heal everything"),
         [
-            "never triggered because `heal everything` cancelled it: `in 30s: kill the leader`",
-            "had no time to take effect because `heal everything` followed immediately: `stop the API server for 4h`",
+            "the fault `in 30s: kill the leader` never triggered because `heal everything` cancelled it",
+            "the fault `stop the API server for 4h` had no time to take effect \
+             because `heal everything` followed immediately",
         ]
     );
-    let nobody = "was not followed by an expectation or a wait: `kill the leader`";
+    let nobody = "the fault `kill the leader` was not tested because no `expect` or `wait` line \
+         after it gave it time to take effect";
     assert_eq!(untested(" kill the leader"), [nobody]);
     assert_eq!(untested(" kill the leader\nfinally\n expect no invariant was violated"), [nobody]);
     assert!(untested(" kill the leader\n expect 1 member within 20s").is_empty());

@@ -97,8 +97,9 @@ impl Expression {
             context.add_variable_from_value(*name, json_to_cel(value));
         }
         let value = self.program.execute(&context).map_err(|error| error.to_string());
-        let value =
-            value.and_then(|it| convert(&it).ok_or_else(|| format!("the result {it:?} is not {expected}")));
+        let value = value.and_then(|it| {
+            convert(&it).ok_or_else(|| format!("the result {it:?} is not {expected}"))
+        });
         let mut summary = self.summary.lock();
         summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());
         summary.last = Some(value.as_ref().map(T::to_string).map_err(String::clone));

@@ -116,7 +116,8 @@ impl FaultInjector {
     /// Whether the operator is down, is impaired by a fault, or may still have stale caches after a recent fault.
     #[must_use]
     pub fn is_operator_impaired(&self) -> bool {
-        let is_impaired = self.active_faults.lock().iter().any(|(fault, _)| fault.impairs_operator());
+        let is_impaired =
+            self.active_faults.lock().iter().any(|(fault, _)| fault.impairs_operator());
         is_impaired
             || self.world.lacks_its_operator()
             || self.world.clock().elapsed() < *self.stale_until.lock()

@@ -189,8 +189,10 @@ fn pruned_fields_patch(before: &Value, current: &Value, revision: u32) -> Option
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {
         let pointer = format!("/{}", field.replace('.', "/"));
         // A missing parent is restored as a whole if it was pruned. Otherwise the user removed it.
-        let has_parent = pointer.rsplit_once('/').is_some_and(|(it, _)| current.pointer(it).is_some());
-        if has_parent && let (Some(value), None) = (before.pointer(&pointer), current.pointer(&pointer))
+        let has_parent =
+            pointer.rsplit_once('/').is_some_and(|(it, _)| current.pointer(it).is_some());
+        if has_parent
+            && let (Some(value), None) = (before.pointer(&pointer), current.pointer(&pointer))
         {
             json_path::set(&mut patch, field, value.clone());
         }

@@ -74,8 +74,10 @@ impl VoterChange {
         (alive < quorum).then(|| {
             let (from, to) = (format_member_ids(&self.from), format_member_ids(&self.to));
             let change = format!("the voters changed from {from} to {to}");
-            format!("after {change}, only {alive} of the new voters are alive, but quorum is \
-                     {quorum}")
+            format!(
+                "after {change}, only {alive} of the new voters are alive, but quorum is \
+                     {quorum}"
+            )
         })
     }
 }

@@ -66,7 +66,9 @@ impl RemovedStaysRemoved {
             self.split_brain_timer.reset();
             return None;
         };
-        let lasted = self.split_brain_timer.report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
+        let lasted = self
+            .split_brain_timer
+            .report_if_lasted_too_long(SPLIT_BRAIN_GRACE_PERIOD, observed.at)?;
         Some(format!("member {} was removed, but led a separate cluster {lasted}", pod.name))
     }
 

@@ -35,7 +35,9 @@ impl Invariant for UniqueDataIsKept {
         let mut found = None;
         for record in &observed.destructive_calls {
             match &record.act {
-                CallEffect::BeginsAnew => self.members_before_recovery.extend(record.before.voters_with_data()),
+                CallEffect::BeginsAnew => {
+                    self.members_before_recovery.extend(record.before.voters_with_data())
+                }
                 CallEffect::DropsVolumes(claims) => {
                     found = found.or_else(|| self.check_volume_deletion(record, claims, observed));
                 }
@@ -92,7 +94,9 @@ impl UniqueDataIsKept {
     fn was_dropped_by_recovery(&self, record: &DestructiveCall, member: u64) -> bool {
         let voters = record.before.voters.as_ref();
         let votes = voters.is_some_and(|voters| voters.contains(&member));
-        !votes && (self.left_behind.contains(&member) || self.members_before_recovery.contains(&member))
+        !votes
+            && (self.left_behind.contains(&member)
+                || self.members_before_recovery.contains(&member))
     }
 }
 

@@ -215,8 +215,9 @@ async fn create_or_annotate_backup(
     if backups.create(&PostParams::default(), &backup).await.is_ok() {
         return Some(());
     }
-    let named =
-        Patch::Merge(json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: restore_request}}}));
+    let named = Patch::Merge(
+        json!({"metadata": {"annotations": {BEFORE_RESTORE_ANNOTATION: restore_request}}}),
+    );
     backups.patch(&late, &PatchParams::default(), &named).await.ok().map(drop)
 }
 

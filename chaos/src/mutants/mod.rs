@@ -99,7 +99,10 @@ impl PlantedBugInterceptor {
         Self { inner, bug, memory: Mutex::new(0) }
     }
 
-    fn text_replacement_for_response(&self, call: &OutgoingCall) -> Option<(&'static str, &'static str)> {
+    fn text_replacement_for_response(
+        &self,
+        call: &OutgoingCall,
+    ) -> Option<(&'static str, &'static str)> {
         let is_read = !call.writes && call.name.ends_with(" etcdclusters");
         match self.bug.how {
             BugMechanism::Misreads(has, reads) if is_read => Some((has, reads)),

@@ -68,7 +68,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
                 let lines = file.lines().map(|line| match line.split_once(": ") {
-                    Some(("data-dir", dir)) => format!("data-dir: {}", replace_member_id_in_data_dir(dir)),
+                    Some(("data-dir", dir)) => {
+                        format!("data-dir: {}", replace_member_id_in_data_dir(dir))
+                    }
                     _ => line.to_owned(),
                 });
                 lines.collect::<Vec<_>>().join("\n")

@@ -205,7 +205,11 @@ impl ClusterObjects {
     /// Returns the PVCs whose data is lost by deleting the pods that `is_deleted` selects. Normally these are the
     /// PVCs that are already terminating. Set `deletes_pvcs` if every PVC is deleted with its pod. Terminating pods
     /// are ignored.
-    fn claims_lost_with_pods(&self, is_deleted: impl Fn(&Value) -> bool, deletes_pvcs: bool) -> BTreeSet<String> {
+    fn claims_lost_with_pods(
+        &self,
+        is_deleted: impl Fn(&Value) -> bool,
+        deletes_pvcs: bool,
+    ) -> BTreeSet<String> {
         let pods = self.pods.iter().filter(|pod| is_deleted(pod) && !is_terminating(pod));
         let claims: BTreeSet<&str> = pods.flat_map(|pod| pod_claim_names(pod)).collect();
         let lost = self.claims.iter().filter(|it| deletes_pvcs || is_terminating(it));

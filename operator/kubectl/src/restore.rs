@@ -113,7 +113,10 @@ fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> 
     Ok(())
 }
 
-fn check_and_describe_point_in_time(cluster: &EtcdCluster, text: &str) -> Result<String, PluginError> {
+fn check_and_describe_point_in_time(
+    cluster: &EtcdCluster,
+    text: &str,
+) -> Result<String, PluginError> {
     let target =
         text.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
@@ -153,8 +156,10 @@ async fn check_and_describe_backup(
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
-        return fail_with_message(format!("EtcdBackup {backup} is not complete (its phase is \
-            {phase}). {why}"));
+        return fail_with_message(format!(
+            "EtcdBackup {backup} is not complete (its phase is \
+            {phase}). {why}"
+        ));
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
@@ -164,5 +169,7 @@ async fn check_and_describe_backup(
     }
     let completed = status.completed.map(|it| it.0.to_string()).unwrap_or_default();
     let revision = status.revision.unwrap_or_default();
-    Ok(format!("{other} will be restored to the backup completed at {completed} (revision {revision})"))
+    Ok(format!(
+        "{other} will be restored to the backup completed at {completed} (revision {revision})"
+    ))
 }

@@ -210,8 +210,10 @@ impl fmt::Display for LatestStateIncomplete {
                  of all writes after revision {last}, set `to: {last}` in spec.bootstrap.restore \
                  (for an in-place restore, replace `@latest` with `@{last}` in the annotation)"
             ),
-            None => f.write_str(". If the store is still being replicated, wait for the file. \
-                Otherwise, restore an older backup by name"),
+            None => f.write_str(
+                ". If the store is still being replicated, wait for the file. \
+                Otherwise, restore an older backup by name",
+            ),
         }
     }
 }

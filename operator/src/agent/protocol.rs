@@ -20,8 +20,7 @@ pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication 
      clients need certificates to log in: set spec.tls to enable client certificates";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
-pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str =
-    "the operator does not know its own image, which it needs for backup and restore pods: start \
+pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "the operator does not know its own image, which it needs for backup and restore pods: start \
      the operator with --agent-image";
 
 /// The directory for an agent's temporary files.

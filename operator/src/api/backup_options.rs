@@ -135,6 +135,10 @@ fn default_keep_weekly() -> u32 {
 
 impl Default for Keep {
     fn default() -> Self {
-        Self { last: default_keep_last(), daily: default_keep_daily(), weekly: default_keep_weekly() }
+        Self {
+            last: default_keep_last(),
+            daily: default_keep_daily(),
+            weekly: default_keep_weekly(),
+        }
     }
 }

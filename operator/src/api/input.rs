@@ -133,7 +133,8 @@ impl SpecParser<'_> {
             Value::Bool(true) => Map::new(),
             bare => {
                 let shorthand = SCALAR_SHORTHAND_FIELDS.into_iter().find(|name| has(name));
-                let Some(name) = shorthand.filter(|_| is_scalar_shorthand_allowed(&bare, path)) else {
+                let Some(name) = shorthand.filter(|_| is_scalar_shorthand_allowed(&bare, path))
+                else {
                     let names: Vec<_> = known.into_iter().flat_map(Map::keys).cloned().collect();
                     let names = names.join(", ");
                     let message = format!("{path} is {bare}: expected an object (fields: {names})");

@@ -29,8 +29,7 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 ];
 
 /// Field names that identify the spec objects which users may write as a scalar: `tls: true`, `clusterRef: demo`.
-const FIELDS_OF_SHORTHAND_OBJECTS: [&str; 5] =
-    ["clientsFrom", "mode", "name", "schedule", "size"];
+const FIELDS_OF_SHORTHAND_OBJECTS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
 const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
@@ -113,8 +112,8 @@ fn relax_schema(schema: &mut Value, retained: &[&str]) {
     let Some(schema) = schema.as_object_mut() else { return };
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
-    let loses_type = !retained.contains(&"type")
-        && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
+    let loses_type =
+        !retained.contains(&"type") && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
     append_type_hint(schema, loses_type);
     let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !retained.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));

@@ -60,7 +60,8 @@ impl Schedule {
     /// Returns the first occurrence after `time`, or `None` if there is none, as for 30 February.
     #[must_use]
     pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
-        let found = self.cron_if_it_ever_fires()?.find_next_occurrence(&to_chrono(time)?, false).ok()?;
+        let found =
+            self.cron_if_it_ever_fires()?.find_next_occurrence(&to_chrono(time)?, false).ok()?;
         Timestamp::from_second(found.timestamp()).ok()
     }
 

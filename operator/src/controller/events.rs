@@ -108,7 +108,8 @@ fn removed_field_message(field: &str) -> String {
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "set it in spec.podTemplate.spec of the EtcdCluster (some fields are not allowed)".to_owned()
+        "set it in spec.podTemplate.spec of the EtcdCluster (some fields are not allowed)"
+            .to_owned()
     };
     format!(
         "removed {field} from the StatefulSet's pod template, because the operator generates that \

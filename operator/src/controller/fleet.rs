@@ -47,7 +47,8 @@ impl ReconcileRound<'_> {
         let is_edited = observed.status.observed_generation != desired.generation
             || outdated().any(|pod| pod.rendering >= RENDERING_VERSION);
         let is_outdated = outdated().next().is_some();
-        let was_edited = memory.track_user_edit_during_rollout(self.cluster, is_outdated, is_edited);
+        let was_edited =
+            memory.track_user_edit_during_rollout(self.cluster, is_outdated, is_edited);
         // After a change by the user, a member that stays down says nothing about the release.
         let is_exempt = is_edited || was_edited || desired.paused || desired.deleting;
         let (key, rollout) = (desired.identity.key(), &memory.rollout);
@@ -61,7 +62,8 @@ impl ReconcileRound<'_> {
             }
             Some(member) if self.should_member_run(member.ordinal) => {}
             None if needs_slot => {
-                if let Some((member, restarted)) = self.find_restart_by_previous_operator(observed) {
+                if let Some((member, restarted)) = self.find_restart_by_previous_operator(observed)
+                {
                     let downtime = now.duration_since(restarted).try_into().unwrap_or_default();
                     rollout.record_inherited_restart(&key, member, downtime);
                 }
@@ -79,7 +81,10 @@ impl ReconcileRound<'_> {
     /// Returns a member that a previous operator process restarted and that is still down, with the restart time. Such
     /// a member has the new pod template, and last responded just before its pod was created. A member that was already
     /// broken would have stopped responding much earlier.
-    fn find_restart_by_previous_operator(&self, observed: &Observed) -> Option<(RestartedMember, Timestamp)> {
+    fn find_restart_by_previous_operator(
+        &self,
+        observed: &Observed,
+    ) -> Option<(RestartedMember, Timestamp)> {
         let is_down_since_restart = |ordinal: u32, pod: &PodView| {
             let name = self.desired.identity.member_name(ordinal);
             let member = observed.status.members.iter().find(|it| it.name == name)?;

@@ -82,7 +82,9 @@ async fn sync_status_with_pods(
     loop {
         sleep(pause).await;
         let _slot = slots.acquire().await;
-        let Some(_permit) = context.shard.try_acquire_work_permit(cluster.clone()) else { return cluster };
+        let Some(_permit) = context.shard.try_acquire_work_permit(cluster.clone()) else {
+            return cluster;
+        };
         let Some(seen) = context.shard.cached_cluster(&cluster) else { return cluster };
         // Members stop whether or not the spec is valid.
         let Ok(identity) = cluster_identity(&seen, &context.options.domain) else { return cluster };
@@ -141,13 +143,14 @@ async fn write_stopped_members_status(
     let live = timeout(time_limit, list_live_pods(&context.backend.kube, identity)).await;
     let pods = live.ok().and_then(Result::ok).unwrap_or(cached);
     let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
-    let status = if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
-        report::quorum_lost_status(identity, &before, &pods, now)
-    } else if report::lists_stopped_as_healthy(identity, &before, &pods) {
-        report::mark_stopped_members(identity, &before, &pods, now)
-    } else {
-        return false;
-    };
+    let status =
+        if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
+            report::quorum_lost_status(identity, &before, &pods, now)
+        } else if report::lists_stopped_as_healthy(identity, &before, &pods) {
+            report::mark_stopped_members(identity, &before, &pods, now)
+        } else {
+            return false;
+        };
     let (status, version) = (drop_fields_unknown_to_crd(context, status), seen.resource_version());
     let written = apply_status_at_version(context, seen, &status, version);
     if !matches!(timeout(time_limit, written).await, Ok(Ok(()))) {

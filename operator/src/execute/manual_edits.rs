@@ -157,7 +157,8 @@ fn has_extra_fields(actual: &Value, desired: &Value) -> bool {
         }
         (Value::Array(actual), Value::Array(desired)) => {
             let mut pairs = actual.iter().zip(desired);
-            actual.len() > desired.len() || pairs.any(|(actual, desired)| has_extra_fields(actual, desired))
+            actual.len() > desired.len()
+                || pairs.any(|(actual, desired)| has_extra_fields(actual, desired))
         }
         _ => false,
     }

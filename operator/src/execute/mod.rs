@@ -161,7 +161,10 @@ impl Executor<'_> {
         observed_at: Instant,
         observed: &Observed,
     ) -> StepResult {
-        match self.check_preconditions(action.preconditions(observed), observed_at, observed).await? {
+        match self
+            .check_preconditions(action.preconditions(observed), observed_at, observed)
+            .await?
+        {
             Ok(()) => self.drain_member(action, observed).await,
             deferred => Ok(deferred),
         }

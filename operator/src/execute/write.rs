@@ -124,7 +124,10 @@ impl Executor<'_> {
         description: &'static str,
     ) -> StepResult {
         // A strategic merge patch can change one container without replacing the others.
-        Ok(self.patch_if_unchanged::<K>(name, Patch::Strategic, change, description).await?.map(drop))
+        Ok(self
+            .patch_if_unchanged::<K>(name, Patch::Strategic, change, description)
+            .await?
+            .map(drop))
     }
 
     /// Patches an object and returns the result. `change` must contain the observed `resourceVersion`.

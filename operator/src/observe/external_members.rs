@@ -272,7 +272,10 @@ async fn fetch_member_details(
             if login == LoginOutcome::Rejected {
                 return Err(StatusError::LoginRejected.to_string());
             }
-            client.status().await.map_err(|it| StatusError::from_call_and_login(it, login).to_string())
+            client
+                .status()
+                .await
+                .map_err(|it| StatusError::from_call_and_login(it, login).to_string())
         };
         let answer = timeout(connections.external_status_timeout(), asked).await;
         if !matches!(answer, Ok(Ok(_))) {

@@ -70,7 +70,8 @@ pub(crate) async fn observe_permitted_members(
     connections: &ConnectionPool,
 ) -> Observed {
     let identity = &desired.identity;
-    let mut check = JoinPermissionChecker { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
+    let mut check =
+        JoinPermissionChecker { kube: &backend.kube, policy, identity, endpoints: Vec::new() };
     // An endpoint that is not allowed is not even dialled.
     let mut denied = None;
     if let Some(host) = &mut observed.others.host {

@@ -65,7 +65,8 @@ impl ObjectCompressor {
         CompressedObject {
             name: object.name_any().into(),
             namespace: object.meta().namespace.clone().map(Into::into),
-            packed: lz4_flex::block::compress_prepend_size_with_dict(&text, &common.dictionary).into(),
+            packed: lz4_flex::block::compress_prepend_size_with_dict(&text, &common.dictionary)
+                .into(),
             number: self.count.fetch_add(1, Ordering::Relaxed),
             common: Arc::clone(common),
             kind: PhantomData,

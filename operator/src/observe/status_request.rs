@@ -69,6 +69,8 @@ mod tests {
         assert_eq!(denied(LoginOutcome::TimedOut), StatusError::LoginTimedOut);
         assert!(denied(LoginOutcome::TimedOut).is_login_failure());
         let silent = EtcdCallError::Undecided(STATUS_TIMEOUT);
-        assert!(!StatusError::from_call_and_login(silent, LoginOutcome::TimedOut).is_login_failure());
+        assert!(
+            !StatusError::from_call_and_login(silent, LoginOutcome::TimedOut).is_login_failure()
+        );
     }
 }

@@ -254,8 +254,10 @@ impl fmt::Display for RestartReason {
             }
             Self::Locked => "the member trusts only CAs whose private keys are lost",
             #[expect(deprecated)]
-            Self::SecondCluster => "the member was removed, but its pod still serves a separate, \
-                 empty cluster",
+            Self::SecondCluster => {
+                "the member was removed, but its pod still serves a separate, \
+                 empty cluster"
+            }
         })
     }
 }
@@ -309,7 +311,11 @@ impl Action {
         }
     }
 
-    fn write_description(&self, f: &mut dyn fmt::Write, name: &dyn Fn(u32) -> String) -> fmt::Result {
+    fn write_description(
+        &self,
+        f: &mut dyn fmt::Write,
+        name: &dyn Fn(u32) -> String,
+    ) -> fmt::Result {
         let member = self.ordinal().map(name).unwrap_or_default();
         match self {
             Self::AddLearner { .. } => write!(f, "add member {member} as learner"),

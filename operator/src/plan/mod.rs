@@ -241,7 +241,8 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, why);
-        return bootstrap::treat_outage_as_first_start(plan, desired, observed).with_rule(names::RECOVER);
+        return bootstrap::treat_outage_as_first_start(plan, desired, observed)
+            .with_rule(names::RECOVER);
     }
     if desired.size > 0 {
         let adoption = bootstrap::adopt_volumes::plan(desired, observed);

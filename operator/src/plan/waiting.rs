@@ -294,8 +294,10 @@ impl Waiting {
             ),
             Self::Rollout { change, done, total, next, why, .. } => {
                 let what = describe_rollout(change.as_ref());
-                let message = message!("{what}: {done} of {total} members done; {next} is next \
-                     once {why}");
+                let message = message!(
+                    "{what}: {done} of {total} members done; {next} is next \
+                     once {why}"
+                );
                 ("RollingOut", Step, message)
             }
             Self::Defragmentation { member, why } => (

@@ -321,7 +321,7 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
     let busy = |reason: &str, message: String| new_condition(PROGRESSING, true, reason, message);
     match (outcome, &plan.waiting) {
         (ActionOutcome::NotNow { action, why }, _) => {
-            busy(why.label(), format!("trying to {}: {why}", action.describe(identity)))
+            busy(why.label(), format!("waiting to {}: {why}", action.describe(identity)))
         }
         (ActionOutcome::Done(action), _) => {
             busy(action.event_reason(), action.describe_finished(identity))

@@ -68,7 +68,11 @@ pub(crate) fn metadata_excluded_from_velero(desired: &Desired, name: &str) -> Va
 }
 
 /// Returns a patch that changes only annotations, with the observed UID and `resourceVersion` as preconditions.
-pub(crate) fn annotation_patch(uid: impl Serialize, version: impl Serialize, annotations: Value) -> Value {
+pub(crate) fn annotation_patch(
+    uid: impl Serialize,
+    version: impl Serialize,
+    annotations: Value,
+) -> Value {
     json!({"metadata": {"uid": uid, "resourceVersion": version, "annotations": annotations}})
 }
 

@@ -105,7 +105,11 @@ impl InitialCluster {
     }
 
     /// Returns `CLUSTER_ID/PVC_UID`, the value of [`SEED_INPUTS_ANNOTATION`] that an up-to-date seed pod must have.
-    pub(crate) fn seed_inputs_annotation_value(&self, desired: &Desired, claim_uid: &str) -> String {
+    pub(crate) fn seed_inputs_annotation_value(
+        &self,
+        desired: &Desired,
+        claim_uid: &str,
+    ) -> String {
         format!("{:x}/{claim_uid}", self.cluster_id(&desired.identity))
     }
 }

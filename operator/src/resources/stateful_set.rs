@@ -92,7 +92,12 @@ pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 
 /// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `cluster_uid`. The patch fails
 /// unless the PVC still has the given `uid` and resource `version`.
-pub(crate) fn adopt_claim_patch(uid: &str, version: &str, cluster_uid: &str, now: Timestamp) -> Value {
+pub(crate) fn adopt_claim_patch(
+    uid: &str,
+    version: &str,
+    cluster_uid: &str,
+    now: Timestamp,
+) -> Value {
     json!({"metadata": {
         "uid": uid,
         "resourceVersion": version,

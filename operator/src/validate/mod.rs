@@ -79,8 +79,10 @@ pub enum InvalidSpec {
         heartbeat: i64,
     },
     /// The pod template sets a reserved label or annotation.
-    #[error("spec.podTemplate.metadata sets the label or annotation {key}, which is reserved: \
-     choose another key")]
+    #[error(
+        "spec.podTemplate.metadata sets the label or annotation {key}, which is reserved: \
+     choose another key"
+    )]
     ReservedKey { key: String },
     /// An entry of `spec.tls.dnsNames` is neither a DNS name nor an IP address.
     #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]
@@ -97,8 +99,10 @@ pub enum InvalidSpec {
     )]
     PausedWithoutCertificates(String),
     /// A metadata field that the API server always sets is missing, so the object was never stored.
-    #[error("metadata.{field} is missing; use an EtcdCluster that was read from the API server, \
-     which always sets this field")]
+    #[error(
+        "metadata.{field} is missing; use an EtcdCluster that was read from the API server, \
+     which always sets this field"
+    )]
     Metadata { field: &'static str },
 }
 
@@ -140,7 +144,10 @@ fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
 }
 
 /// Like [`validate`], but does not compute the pod template hash, so that the caller can first change other fields.
-fn validate_without_template_hash(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidSpec> {
+fn validate_without_template_hash(
+    cluster: &EtcdCluster,
+    domain: &str,
+) -> Result<Desired, InvalidSpec> {
     let spec = &cluster.spec;
     let target = validate_fields(spec)?;
     let VersionChoice { version, version_refused, mut refused, downgrade, image } =

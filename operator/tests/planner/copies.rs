@@ -82,7 +82,7 @@ fn pod_with_a_deleted_pvc_gets_its_image_updated_in_place() {
     pod.image = Some("nobody/has:it".into());
     assert_eq!(
         audited_plan_summary(&desired, &observed),
-        "3 pods, 3 configs, update the image of the pod of member 2 in place, because recreating the pod would delete its volume"
+        "3 pods, 3 configs, update the image of member 2 without recreating its pod, because its PVC is terminating and would be deleted with the pod"
     );
     observed.pods.get_mut(&2).expect("a pod").image = Some(desired.image.clone());
     assert_eq!(

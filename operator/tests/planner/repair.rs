@@ -159,7 +159,7 @@ fn the_alarm_of_a_corrupt_member_that_has_left_is_disarmed() {
     }
     assert_eq!(
         print(&plan(&desired, &observed, NOW)),
-        "3 pods, 3 configs, disarm the CORRUPT alarm of member bee, which was removed or is not corrupt"
+        "3 pods, 3 configs, disarm the CORRUPT alarm of member bee, because that member was removed or its data proved to be intact"
     );
 }
 

@@ -471,7 +471,9 @@ fn failed_restore_message_explains_how_to_abort() {
         step.waiting.expect("a reason").to_string()
     };
     let first = told(&mut observed);
-    assert!(first.contains("no bucket; to have the cluster start as it was, remove"));
+    assert!(
+        first.contains("no bucket; to have the cluster start as it was before the restore, remove")
+    );
     // The message stays the same while the next attempt starts.
     observed.restore.as_mut().expect("a view").pod = None;
     assert_eq!(told(&mut observed), first);

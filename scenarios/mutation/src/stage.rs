@@ -62,7 +62,9 @@ fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
     let log =
         tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
     if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
-        eprintln!("skipping this test command, because it fails even on the unmutated code: {command}");
+        eprintln!(
+            "skipping this test command, because it fails even on the unmutated code: {command}"
+        );
         return Ok(None);
     }
     let ids = fs::read_to_string(&log).map_err(Error::wrap_io_error_for(log.path()))?;

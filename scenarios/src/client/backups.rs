@@ -131,8 +131,12 @@ impl User {
             return Ok(None);
         };
         let now = self.cluster_id(&name).await?;
-        Ok((now == id || now.is_empty()).then(|| format!("the restore has not finished: the \
-         status shows no new cluster ID yet (old ID: {id})")))
+        Ok((now == id || now.is_empty()).then(|| {
+            format!(
+                "the restore has not finished: the \
+         status shows no new cluster ID yet (old ID: {id})"
+            )
+        }))
     }
 
     pub(super) async fn cluster_id(&self, name: &str) -> UserResult<String> {

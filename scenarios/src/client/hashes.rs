@@ -26,7 +26,8 @@ impl User {
         let (mut members, mut newest) = (Vec::new(), 0);
         for (pod, address) in pods {
             let address = address.ok_or_else(|| format!("pod {} has no address", pod.name))?;
-            let mut client = await_member_response(&pod.name, self.endpoint.dial_member(&address)).await?;
+            let mut client =
+                await_member_response(&pod.name, self.endpoint.dial_member(&address)).await?;
             newest = newest.max(read_revision(&pod.name, &mut client).await?);
             members.push((pod.name, client));
         }

@@ -126,9 +126,11 @@ impl User {
             )));
         }
         let age = self.elapsed().saturating_sub(at);
-        Ok((age < ASSUMED_ARCHIVING_DELAY)
-            .then(|| "the point in time to restore is so recent that continuous backup may not \
-             have archived it yet".to_owned()))
+        Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
+            "the point in time to restore is so recent that continuous backup may not \
+             have archived it yet"
+                .to_owned()
+        }))
     }
 
     /// Deletes all keys and compacts the history, then requests a restore to the recorded target.

@@ -80,7 +80,8 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let is_plain = cluster.volumes == VolumeRetention::Deleted && !theme.loses_quorum;
     generator.goes_back = happens("back", IN_PLACE_RESTORE_PROBABILITY) && is_plain;
     let mut steps = generate_steps(&mut generator, theme, &mut seed.stream("people"));
-    let has_join_secret = super::generator::randomize_join_settings(&mut steps, &mut seed.stream("join"));
+    let has_join_secret =
+        super::generator::randomize_join_settings(&mut steps, &mut seed.stream("join"));
     if happens("beside", SECOND_CLUSTER_PROBABILITY) {
         side_activity::add_second_cluster(&mut steps, &mut seed.stream("its size"));
     }

@@ -24,13 +24,19 @@ pub struct AdapterNotes {
 impl AdapterNotes {
     #[must_use]
     pub fn to_report_lines(&self) -> Vec<String> {
-        let left_out =
-            self.left_out.iter().map(|it| format!("skipped `{it}` because this operator does not \
-                 support it"));
+        let left_out = self.left_out.iter().map(|it| {
+            format!(
+                "skipped `{it}` because this operator does not \
+                 support it"
+            )
+        });
         let unscored = self.unscored.iter().map(|it| format!("not scored: {it}"));
-        let lacking =
-            self.not_modelled.iter().map(|it| format!("the cause is possibly a simulator \
-                 limitation: {it}"));
+        let lacking = self.not_modelled.iter().map(|it| {
+            format!(
+                "the cause is possibly a simulator \
+                 limitation: {it}"
+            )
+        });
         left_out.chain(unscored).chain(lacking).collect()
     }
 }

@@ -41,8 +41,10 @@ impl fmt::Display for UntestedFault {
             }
             UntestedReason::HitNobody => "found no target when it was due",
             UntestedReason::Skipped => "was skipped (see the timeline for the reason)",
-            UntestedReason::NothingExpected => "was not tested because no `expect` or `wait` \
-                 line after it gave it time to take effect",
+            UntestedReason::NothingExpected => {
+                "was not tested because no `expect` or `wait` \
+                 line after it gave it time to take effect"
+            }
         };
         let noun = if self.why == UntestedReason::Skipped { "scenario line" } else { "fault" };
         write!(f, "the {noun} `{}` {why}", self.fault)

@@ -83,8 +83,10 @@ impl ScenarioRun<'_> {
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
-            self.add_fault_note(format!("fault: a pod was replaced, so `{fault}` continues on \
-                 the new pod (between {now})"));
+            self.add_fault_note(format!(
+                "fault: a pod was replaced, so `{fault}` continues on \
+                 the new pod (between {now})"
+            ));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
         }
@@ -165,8 +167,10 @@ impl ScenarioRun<'_> {
         let (cluster, world) = (&self.scenario.cluster, &*self.user.world);
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
-                self.add_timeline_note(format!("skipped a fault that the test environment \
-                     (--world) cannot inject: {what}"));
+                self.add_timeline_note(format!(
+                    "skipped a fault that the test environment \
+                     (--world) cannot inject: {what}"
+                ));
                 return Ok(());
             }
             Err(failed @ Kubernetes { .. }) if !is_required && !world.patience().is_zero() => {

@@ -344,7 +344,13 @@ impl ScenarioRun<'_> {
     /// Starts the test clients, if the scenario has traffic. `history` is the sequence number of their request log.
     fn start_traffic(&mut self, history: u32) {
         self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
-            self.user.start_traffic(TrafficRates { puts, reads, per: self.traffic_rate_period, keys, history })
+            self.user.start_traffic(TrafficRates {
+                puts,
+                reads,
+                per: self.traffic_rate_period,
+                keys,
+                history,
+            })
         });
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.highest_revision;

@@ -53,7 +53,8 @@ impl FaultTargetValidator {
         fault.target().into_iter().chain(fault.peer()).try_for_each(|target| match (target, pods) {
             (FaultTarget::Zone, _) if !self.has_zones => {
                 Err("this fault targets a zone, but there are no zones: add `volumes in zones` \
-                     before the first step".to_owned())
+                     before the first step"
+                    .to_owned())
             }
             (FaultTarget::Ordinal(ordinal), Some(pods)) if ordinal >= pods => Err(format!(
                 "there is no {target} in a cluster of size {pods}: members are numbered from 0"

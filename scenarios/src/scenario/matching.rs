@@ -69,10 +69,7 @@ fn match_first_sentence(
 }
 
 /// Returns the parse error that occurs later in the line. Errors at the same word are merged into one.
-fn furthest_mismatch(
-    mut best: SentenceMismatch,
-    other: SentenceMismatch,
-) -> SentenceMismatch {
+fn furthest_mismatch(mut best: SentenceMismatch, other: SentenceMismatch) -> SentenceMismatch {
     match other.at.cmp(&best.at) {
         std::cmp::Ordering::Less => best,
         std::cmp::Ordering::Greater => other,

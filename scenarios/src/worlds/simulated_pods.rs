@@ -102,7 +102,8 @@ fn inject_simulated_network_fault(
     let peers =
         pods.runtime.pod_hosts_in_namespace(NAMESPACE).into_iter().filter(|peer| *peer != host);
     let links = peers.chain(hosts.iter().copied());
-    let only = fault.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
+    let only =
+        fault.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
     let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
     let links = links.flat_map(|peer| [(to_it, peer, host), (from_it, host, peer)]);
     let links: Vec<(HostId, HostId)> =

@@ -162,9 +162,12 @@ fn a_report_has_the_objects_and_no_secret() {
         stage.create_with(spec).await;
         stage.until("ready", async || stage.condition("Ready").await.0 == "True").await;
         let text = report::build_report(&plugin_session(&stage), "demo").await.expect("a report");
-        for part in
-            ["==== EtcdCluster ====", "==== StatefulSet ====", "log of demo-0, etcd", "PASSWORD"]
-        {
+        for part in [
+            "==== EtcdCluster ====",
+            "==== StatefulSet ====",
+            "log of pod demo-0, container etcd",
+            "PASSWORD",
+        ] {
             assert!(text.contains(part), "no {part} in {text}");
         }
         for secret in ["hunter2", "PRIVATE KEY", "managedFields"] {

@@ -39,8 +39,10 @@ impl RuntimeState {
             own_name: pod.sandbox.full_name.clone(),
             program,
         };
-        let is_busy =
-            self.containers.values().any(|it| it.pod_uid == pod_uid && it.is_running_main_container());
+        let is_busy = self
+            .containers
+            .values()
+            .any(|it| it.pod_uid == pod_uid && it.is_running_main_container());
         let has_data = container.mounts.values().any(|it| matches!(it, Volume::Persistent { .. }));
         let stand_in = self.stand_ins.get_mut(image_repository(image));
         let is_sidecar = matches!(stand_in, Some(ImageSubstitute::Idles));

@@ -232,7 +232,9 @@ impl Bucket {
     }
 
     fn get_object(&self, key: &str, headers: &HeaderMap, with_body: bool) -> S3Response {
-        let Some(object) = self.objects.get(key) else { return no_such_key_response(key, with_body) };
+        let Some(object) = self.objects.get(key) else {
+            return no_such_key_response(key, with_body);
+        };
         let total = object.content.len();
         let range = headers.get(RANGE).and_then(|range| range.to_str().ok());
         let range = range.and_then(|range| parse_range(range, total));

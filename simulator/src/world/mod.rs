@@ -183,14 +183,15 @@ impl World {
         let api_host = platform.net.add_host("kube-apiserver")?;
         names.add_static_entry(API_SERVER_DNS_NAME, platform.net.ip(api_host));
         let (frozen, standstill) = watch::channel(false);
-        let (driver, control_plane_alive) = spawn_with_exit_signal(control_plane::run_control_plane(
-            Arc::clone(&api),
-            Arc::clone(&plane),
-            Arc::clone(&runtime),
-            control_plane::ControlPlaneTaskSignals { wake: Arc::clone(&wake), standstill },
-            platform.clock,
-            platform.trace.clone(),
-        ));
+        let (driver, control_plane_alive) =
+            spawn_with_exit_signal(control_plane::run_control_plane(
+                Arc::clone(&api),
+                Arc::clone(&plane),
+                Arc::clone(&runtime),
+                control_plane::ControlPlaneTaskSignals { wake: Arc::clone(&wake), standstill },
+                platform.clock,
+                platform.trace.clone(),
+            ));
         let inner = WorldState {
             platform,
             names,

@@ -79,7 +79,9 @@ impl<'a> SearchNode<'a> {
     /// deadline of one in `ready`, because that one has to come first.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.next_to_admit) {
-            let deadline = self.operation_with_earliest_deadline(problem).map(|it| problem.required[it].deadline);
+            let deadline = self
+                .operation_with_earliest_deadline(problem)
+                .map(|it| problem.required[it].deadline);
             if deadline.is_some_and(|deadline| next.operation.began > deadline) {
                 break;
             }
@@ -98,8 +100,12 @@ impl<'a> SearchNode<'a> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
-            Self { next_to_admit: self.next_to_admit, ready, state: self.state.state_after_request(request) }
-                .admit_ready_operations(problem)
+            Self {
+                next_to_admit: self.next_to_admit,
+                ready,
+                state: self.state.state_after_request(request),
+            }
+            .admit_ready_operations(problem)
         })
     }
 

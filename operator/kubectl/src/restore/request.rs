@@ -24,8 +24,10 @@ use WatchOrAnnotateError::{Annotate, TimedOut, Watch};
 /// Why a restore request failed. The messages also tell the user whether the restore may still start.
 #[derive(Debug, thiserror::Error)]
 enum RestoreRequestError {
-    #[error("a restore is already running, so no new one was requested. Try again after the \
-        running restore ends")]
+    #[error(
+        "a restore is already running, so no new one was requested. Try again after the \
+        running restore ends"
+    )]
     AlreadyRunning,
     #[error(
         "no restore was requested: the etcd cluster ID has changed since this command started, \

@@ -45,7 +45,10 @@ impl LogAwaitingBackup {
         if !is_requested {
             return Err(detached.mark_backup_requested(writer).await);
         }
-        info!(from_revision = from, "the change log cannot be restored until the next full backup is complete");
+        info!(
+            from_revision = from,
+            "the change log cannot be restored until the next full backup is complete"
+        );
         Ok(Some(detached))
     }
 

@@ -172,8 +172,10 @@ impl LogWriter {
                 continue;
             }
             if revision > last + 1 {
-                let what = format!("the etcd watch skipped from revision {last} to {revision}, so \
-                    the change log would have a gap");
+                let what = format!(
+                    "the etcd watch skipped from revision {last} to {revision}, so \
+                    the change log would have a gap"
+                );
                 return Err(ArchiverError::NoBackup(what));
             }
             for (&id, &ttl) in writes.iter().filter_map(|it| ttls.get_key_value(&it.kv.lease)) {

@@ -94,7 +94,8 @@ pub(super) async fn run_archiver(
         archiver.flush_pending_writes().await?;
         archiver.record_connection_failure();
         // The linearizable read happens only once per interval.
-        if archiver.confirmed.elapsed() > PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
+        if archiver.confirmed.elapsed()
+            > PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
         {
             return Err(match archiver.writer {
                 Some(writer) => ArchiverError::Lost { until: writer.stored_until(), why: lost },

@@ -268,8 +268,10 @@ async fn open_gcs_store(
         let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
         let token = required_env_var(context, STORE_TOKEN_FILE_ENV_VAR).map(str::to_owned);
         let (Some(provider), Ok(token)) = (provider, token) else {
-            return Err(StoreError::NoIdentity("Google Cloud: set workloadIdentityProvider in the \
-                store configuration"));
+            return Err(StoreError::NoIdentity(
+                "Google Cloud: set workloadIdentityProvider in the \
+                store configuration",
+            ));
         };
         let tokens =
             GoogleTokenProvider::new(context.http.clone(), provider.of_exchange, token, retry);

@@ -172,8 +172,10 @@ fn feature_gate_advice(item: &str) -> String {
     let flag = SUPPORTED_FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
     match (flag, gate) {
         (Some((flag, ..)), _) => format!("instead of the feature gate {gate}, set the flag {flag}"),
-        (None, "CompactHashCheck") => format!("instead of the feature gate {gate}, set \
-            spec.options.compactHashCheck"),
+        (None, "CompactHashCheck") => format!(
+            "instead of the feature gate {gate}, set \
+            spec.options.compactHashCheck"
+        ),
         (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
         (None, _) => format!("{gate} is not supported: remove it"),
     }

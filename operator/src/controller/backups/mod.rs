@@ -147,7 +147,8 @@ async fn reconcile(
     context.filled.clone().await?;
     let name = &backup.spec.cluster_ref.name;
     let is_finished = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
-    let Some(_permit) = context.shard.try_acquire_work_permit((namespace.clone(), name.clone())) else {
+    let Some(_permit) = context.shard.try_acquire_work_permit((namespace.clone(), name.clone()))
+    else {
         // The cluster may move to this shard before the backup is finished.
         let retry = (!is_finished).then_some(RETRY_DELAY);
         return Ok(retry.map_or_else(Requeue::await_change, Requeue::requeue));

@@ -169,7 +169,8 @@ impl FairQueue {
     }
 
     fn pop_next_startable_cluster(&mut self) -> Option<(ClusterKey, Ticket, Priority)> {
-        let allowed = PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING_RECONCILES));
+        let allowed =
+            PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING_RECONCILES));
         let firsts =
             allowed.filter_map(|it| Some((self.startable[it as usize].first_key_value()?, it)));
         let ((&(_, ticket), namespace), priority) = firsts.min()?;
@@ -285,7 +286,10 @@ mod tests {
         (0..600).for_each(|name| queue.request(&key(0, name), Edit, now));
         assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_PER_NAMESPACE);
         (0..6000).for_each(|name| queue.request(&key(name % 10, name), Edit, now));
-        assert_eq!(start_all(&mut queue, now).len(), MAX_RUNNING_RECONCILES - MAX_RUNNING_PER_NAMESPACE);
+        assert_eq!(
+            start_all(&mut queue, now).len(),
+            MAX_RUNNING_RECONCILES - MAX_RUNNING_PER_NAMESPACE
+        );
         queue.request(&key("quiet", "demo"), Edit, now);
         assert_eq!(queue.start_next(now, |_| false), None);
         assert_eq!(

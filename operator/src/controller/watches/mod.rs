@@ -46,8 +46,8 @@ use crate::{
 };
 pub(super) use secret_versions::{SecretVersions, SecretsDigest};
 use source::{
-    CacheRequirement, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object, watch_events,
-    watch_events_and_errors,
+    CacheRequirement, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object,
+    watch_events, watch_events_and_errors,
 };
 use triggers::{ReconcileTriggers, needs_reconcile, owning_cluster};
 
@@ -92,7 +92,12 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
         on_pod_change,
     );
     let (claims, mut writer) = IndexedStore::with_writer(cluster_of_claim);
-    watches.watch_managed_kind(CacheRequirement::Required, |_| (), move |it| drop(writer.apply(it)), drop);
+    watches.watch_managed_kind(
+        CacheRequirement::Required,
+        |_| (),
+        move |it| drop(writer.apply(it)),
+        drop,
+    );
     let indexes = ClusterIndexes { claims, users: watches.watch_users() };
     let stores = ObjectCaches {
         pods,
@@ -140,8 +145,9 @@ pub(super) fn watch_backups(
     let (store, mut writer) =
         IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
-    let backups = watches.custom_resource_events::<EtcdBackup>(CacheRequirement::Optional).filter_map(
-        move |event| {
+    let backups = watches
+        .custom_resource_events::<EtcdBackup>(CacheRequirement::Optional)
+        .filter_map(move |event| {
             latest.apply_event(&event);
             let event = event.modify(|backup| {
                 policy.enforce_on_backup(backup);
@@ -158,8 +164,7 @@ pub(super) fn watch_backups(
                 queue.request(&cluster, Priority::Background);
             }
             ready(if matches!(event, Event::Delete(_)) { None } else { into_object(event) })
-        },
-    );
+        });
     BackupWatches { backups: backups.boxed(), store, pods: pods.boxed(), pod_store }
 }
 
@@ -221,8 +226,8 @@ impl<'a> WatchBuilder<'a> {
         let (mut triggers, policy) =
             (ReconcileTriggers::for_cluster_edits(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
-        let events =
-            self.custom_resource_events::<EtcdCluster>(CacheRequirement::Required).map(move |event| {
+        let events = self.custom_resource_events::<EtcdCluster>(CacheRequirement::Required).map(
+            move |event| {
                 let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
                 let before = writer.apply(&event);
                 let is_deleted = matches!(event, Event::Delete(_));
@@ -234,7 +239,8 @@ impl<'a> WatchBuilder<'a> {
                         .chain(find_drill_cluster(after, &cached))
                         .collect(),
                 });
-            });
+            },
+        );
         self.streams.push(events.boxed());
         store
     }
@@ -266,8 +272,12 @@ impl<'a> WatchBuilder<'a> {
         let api = api_for_watched_namespace::<PartialObjectMeta<Secret>>(self.client, self.options);
         let writer = versions.clone();
         // The API server's cache answers this list. Otherwise it would read and decrypt every Secret in etcd.
-        let results =
-            watch_events_and_errors(api, config.any_semantic(), CacheRequirement::Shortcut, &self.options.metrics);
+        let results = watch_events_and_errors(
+            api,
+            config.any_semantic(),
+            CacheRequirement::Shortcut,
+            &self.options.metrics,
+        );
         let events = results.map(move |result| match result {
             Ok(event) => {
                 writer.apply(&event);
@@ -289,8 +299,8 @@ impl<'a> WatchBuilder<'a> {
         let api = Api::<PartialObjectMeta<Namespace>>::all(self.client.clone());
         let ((store, mut writer), clusters) = (reflector::store(), clusters.clone());
         let mut triggers = ReconcileTriggers::new(&self.queue);
-        let events = watch_events(api, config, CacheRequirement::Required, &self.options.metrics).map(
-            move |event| {
+        let events = watch_events(api, config, CacheRequirement::Required, &self.options.metrics)
+            .map(move |event| {
                 let event = event.modify(|it| {
                     it.metadata = kube::api::ObjectMeta {
                         name: it.metadata.name.take(),
@@ -302,8 +312,7 @@ impl<'a> WatchBuilder<'a> {
                     let clusters = clusters.objects_in_group(&namespace.name_any(), "");
                     clusters.into_iter().map(|it| cluster_key(&it))
                 });
-            },
-        );
+            });
         self.streams.push(events.boxed());
         Some(store)
     }

@@ -50,7 +50,9 @@ pub(super) fn watch_events<K>(
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    watch_events_and_errors(api, config, need, metrics).filter_map(|event| ready(event.ok())).boxed()
+    watch_events_and_errors(api, config, need, metrics)
+        .filter_map(|event| ready(event.ok()))
+        .boxed()
 }
 
 /// Like [`watch_events`], but also yields the errors.
@@ -76,8 +78,8 @@ where
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
             let is_unavailable = matches!(status_code(failed), Some(403 | 404));
-            is_excused =
-                need == CacheRequirement::Shortcut || need == CacheRequirement::Optional && is_unavailable;
+            is_excused = need == CacheRequirement::Shortcut
+                || need == CacheRequirement::Optional && is_unavailable;
             sync.set_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };

@@ -27,8 +27,7 @@ use crate::{
     validate::image_repository,
 };
 
-const NO_BACKUP_FOR_DRILL_MESSAGE: &str =
-    "this cluster has no completed EtcdBackup that a drill (restore test) could restore; create a \
+const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "this cluster has no completed EtcdBackup that a drill (restore test) could restore; create a \
      new backup";
 
 impl Executor<'_> {
@@ -161,7 +160,10 @@ fn build_drill_cluster(
 }
 
 /// Returns the etcd version that wrote `backup` if `cluster_version` is too old to restore it, as after a downgrade.
-fn backup_version_if_too_new(backup: &EtcdBackup, cluster_version: EtcdVersion) -> Option<EtcdVersion> {
+fn backup_version_if_too_new(
+    backup: &EtcdBackup,
+    cluster_version: EtcdVersion,
+) -> Option<EtcdVersion> {
     let made = backup.status.as_ref()?.etcd_version.as_ref()?;
     cluster_version.check_can_restore(made).err().map(|it| it.made)
 }

@@ -40,7 +40,12 @@ impl Executor<'_> {
         let cluster = &self.desired.identity.name;
         let found = self.compare_with_backup(observed, backup).await;
         let found = found.inspect_err(|why| {
-            debug!(cluster, backup, error = why, "cannot verify the data of the drill (restore test) yet")
+            debug!(
+                cluster,
+                backup,
+                error = why,
+                "cannot verify the data of the drill (restore test) yet"
+            )
         });
         let found = found.ok()?;
         info!(

@@ -42,7 +42,10 @@ pub(super) fn restored_backup_name(observed: &Observed) -> Option<&String> {
 
 /// Returns a reason to wait if PVCs of an earlier cluster with this name exist. They may hold newer data than the new
 /// cluster would start with.
-pub(super) fn wait_for_leftover_pvc_decision(desired: &Desired, observed: &Observed) -> Option<Waiting> {
+pub(super) fn wait_for_leftover_pvc_decision(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Waiting> {
     let earlier = observed.earlier.clone();
     let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
     let ClusterIdentity { name, namespace, .. } = desired.identity.clone();
@@ -69,7 +72,11 @@ pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
 }
 
 /// Makes `plan` report a first start rather than lost quorum, if no member has ever responded and no data is lost.
-pub(super) fn treat_outage_as_first_start(plan: Plan, desired: &Desired, observed: &Observed) -> Plan {
+pub(super) fn treat_outage_as_first_start(
+    plan: Plan,
+    desired: &Desired,
+    observed: &Observed,
+) -> Plan {
     let is_silent = matches!(plan.waiting, Some(Waiting::MembershipUnknown { advice: None, .. }));
     if !is_silent || !observed.status.is_awaiting_first_members() {
         return plan;

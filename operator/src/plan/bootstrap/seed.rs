@@ -77,10 +77,15 @@ impl fmt::Display for SeedStep {
                 "make the kubelet retry starting the pod that initializes the volume of member \
                  {ordinal}"
             ),
-            Self::Limit { members } => write!(f, "bootstrap with only {members} members, because \
-                 the other volumes were not initialized in time"),
-            Self::Record { .. } => f.write_str("record the cluster ID and the initial members in \
-                 the status"),
+            Self::Limit { members } => write!(
+                f,
+                "bootstrap with only {members} members, because \
+                 the other volumes were not initialized in time"
+            ),
+            Self::Record { .. } => f.write_str(
+                "record the cluster ID and the initial members in \
+                 the status",
+            ),
             Self::Delete { pods, .. } => {
                 write!(f, "delete {} seed pods (the pods that initialize the volumes)", pods.len())
             }
@@ -196,7 +201,8 @@ impl SeedPlanner<'_> {
 
     fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let claim = self.undeleted_pvc(ordinal);
-        let inputs = claim.map(|it| self.cluster.seed_inputs_annotation_value(self.desired, &it.uid));
+        let inputs =
+            claim.map(|it| self.cluster.seed_inputs_annotation_value(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 

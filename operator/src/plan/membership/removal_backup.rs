@@ -19,7 +19,8 @@ fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
 /// Whether the `remove-members` annotation names a current member, and its removal needs a backup.
 pub(crate) fn is_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
     let mut external = observed.recorded_external_members(&desired.identity);
-    needs_pre_removal_backup(desired, observed) && external.any(|it| observed.others.is_removal_approved(it))
+    needs_pre_removal_backup(desired, observed)
+        && external.any(|it| observed.others.is_removal_approved(it))
 }
 
 fn backup_name(desired: &Desired, observed: &Observed) -> Option<String> {

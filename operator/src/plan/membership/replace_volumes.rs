@@ -37,7 +37,10 @@ pub(in crate::plan) fn replace_outdated_volumes(
         return waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait);
     }
     if volumes::is_claim_template_outdated(desired, observed) {
-        return postpone_replacement(cluster, "the StatefulSet has the new volume claim template".to_owned());
+        return postpone_replacement(
+            cluster,
+            "the StatefulSet has the new volume claim template".to_owned(),
+        );
     }
     let is_complete = (0..desired.size).all(|ordinal| cluster.members.contains_key(&ordinal));
     let has_spare = cluster.voter_count() == desired.size + 1;

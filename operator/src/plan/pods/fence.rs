@@ -86,7 +86,8 @@ fn find_member_to_fence<'a>(
     }
     if id.is_some_and(|id| id != member.id) {
         return Err("the annotation specifies a member ID, and the member with that ID has been \
-             replaced".to_owned());
+             replaced"
+            .to_owned());
     }
     check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))
 }

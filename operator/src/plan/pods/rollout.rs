@@ -155,9 +155,7 @@ pub(in crate::plan) fn restart_next_outdated_member(
     if cluster.is_resizing() {
         return RuleOutcome::Settled;
     }
-    let wait = |why| {
-        RuleOutcome::Wait(rollout_wait_reason(cluster, outdated.len(), ordinal, why))
-    };
+    let wait = |why| RuleOutcome::Wait(rollout_wait_reason(cluster, outdated.len(), ordinal, why));
     if !is_asked(&(ordinal, member)) {
         let what = describe_rollout(template::version_change(desired, cluster.observed).as_ref());
         if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
@@ -290,12 +288,7 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     })
 }
 
-fn rollout_wait_reason(
-    cluster: &Cluster<'_>,
-    outdated: usize,
-    next: u32,
-    why: String,
-) -> Waiting {
+fn rollout_wait_reason(cluster: &Cluster<'_>, outdated: usize, next: u32, why: String) -> Waiting {
     let (desired, total) = (cluster.desired, cluster.voters().count());
     Waiting::Rollout {
         change: template::version_change(desired, cluster.observed),

@@ -278,8 +278,10 @@ fn advice_without_survivor(
                  can be restored instead, but is no newer. Details: {steps}"
             )
         }
-        Some((_, steps)) => format!("no voter with data answers, which leaves two options. Option \
-             1: {steps}. Option 2: {from_store}"),
+        Some((_, steps)) => format!(
+            "no voter with data answers, which leaves two options. Option \
+             1: {steps}. Option 2: {from_store}"
+        ),
     };
     Advice { message, approvals: restore.into_iter().collect() }
 }

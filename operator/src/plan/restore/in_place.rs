@@ -130,8 +130,10 @@ const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
-        problem.push_str("; to have the cluster start as it was before the restore, remove the \
-             annotation ");
+        problem.push_str(
+            "; to have the cluster start as it was before the restore, remove the \
+             annotation ",
+        );
         problem.push_str(RESTORE_ANNOTATION);
     }
     plan

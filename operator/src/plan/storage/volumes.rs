@@ -46,7 +46,8 @@ fn expandable_claims<'a>(
     observed: &'a Observed,
 ) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
     let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
-    let stays = move |claim| is_full || !outdated_volumes::needs_storage_class_change(desired, claim);
+    let stays =
+        move |claim| is_full || !outdated_volumes::needs_storage_class_change(desired, claim);
     observed.claims.iter().filter(move |(_, claim)| claim.bound && stays(claim))
 }
 

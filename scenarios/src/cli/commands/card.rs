@@ -175,7 +175,10 @@ async fn execute_runs(
         }
         left -= 1;
         let summary = summarize_run(&scored);
-        eprintln!("{left:>4} runs left  operator {}, scenario {}: {summary}", card.operator, scored.story);
+        eprintln!(
+            "{left:>4} runs left  operator {}, scenario {}: {summary}",
+            card.operator, scored.story
+        );
         card.runs.push(scored);
         card.runs.sort_by_key(|run| (run.story.clone(), run.seed));
         write_html_page(options, cards, left)?;
@@ -223,5 +226,8 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, left: usize) -> Strin
     };
     let unfinished =
         if left == 0 { String::new() } else { format!("; incomplete: {left} runs remaining") };
-    format!("run by scenarios version {} with --world serve, {seeds}{unfinished}", *cli::BUILD_VERSION)
+    format!(
+        "run by scenarios version {} with --world serve, {seeds}{unfinished}",
+        *cli::BUILD_VERSION
+    )
 }

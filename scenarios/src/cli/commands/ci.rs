@@ -93,8 +93,10 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs),
             let CiArgs { no_shrink, require_coverage, generator, .. } = *options;
             Ok((run, FuzzArgs { no_shrink, require_coverage, generator, ..fuzz }))
         }
-        _ => Err(bad_input("internal error: failed to convert the options of `scenarios ci` into \
-         `run` and `fuzz` commands")),
+        _ => Err(bad_input(
+            "internal error: failed to convert the options of `scenarios ci` into \
+         `run` and `fuzz` commands",
+        )),
     }
 }
 

@@ -86,7 +86,10 @@ fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> 
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("the run printed no report");
-        operation_error(format!("get the trace of the run with seed {seed} ({}): {reason}", output.status))
+        operation_error(format!(
+            "get the trace of the run with seed {seed} ({}): {reason}",
+            output.status
+        ))
     })
 }
 

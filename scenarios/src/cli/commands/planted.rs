@@ -154,8 +154,7 @@ impl BugSearch {
         let found_by_walk = by_walk.is_some();
         // Prefer the scaling scenario: it has no faults, so it is already small.
         let detection = by_walk.or(by_seed).or(by_file);
-        let smallest =
-            detection.as_ref().map(|detection| shrink_failing_scenario(detection, bug));
+        let smallest = detection.as_ref().map(|detection| shrink_failing_scenario(detection, bug));
         let symptom = detection.map(|detection| detection.failed.symptom);
         BugScore {
             name: bug.name,

@@ -60,7 +60,8 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     if runs.is_empty() {
         eprintln!(
             "shard {}/{} has no runs, because there are fewer runs than shards",
-            options.shard.index + 1, options.shard.of
+            options.shard.index + 1,
+            options.shard.of
         );
         outputs.write_empty_reports()?;
     }

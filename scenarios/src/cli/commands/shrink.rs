@@ -46,8 +46,10 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let limits = ShrinkLimits { tries: options.budget, time, run: Duration::MAX };
     let mut progress = ProgressSpinner::on_stderr();
     let mut on_progress = |tried: u32, smallest: &_| {
-        let line =
-            format!("{tried} smaller scenarios tried; best so far has {} faults", fault_count(smallest));
+        let line = format!(
+            "{tried} smaller scenarios tried; best so far has {} faults",
+            fault_count(smallest)
+        );
         progress.show(&line);
         if !progress.is_visible() && tried.is_multiple_of(ATTEMPTS_PER_PROGRESS_LINE) {
             eprintln!("{line}");

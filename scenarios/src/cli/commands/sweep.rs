@@ -31,7 +31,10 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let baseline = run_fuzz_scenario(&entry.scenario, options.seed);
     if !baseline.passed() {
         let why = baseline.reason.unwrap_or_default();
-        return Err(bad_input(format!("scenario {} already fails before the sweep adds a fault: {why}", entry.name)));
+        return Err(bad_input(format!(
+            "scenario {} already fails before the sweep adds a fault: {why}",
+            entry.name
+        )));
     }
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {

@@ -12,7 +12,9 @@ pub fn summarize_run(run: &ScoredRun) -> String {
         (Some(_), _) => "inconclusive".to_owned(),
         (None, true) => "does not converge".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
-        (None, false) => format!("{} s, but one of the scenario's faults was never injected", run.took_ms / 1000),
+        (None, false) => {
+            format!("{} s, but one of the scenario's faults was never injected", run.took_ms / 1000)
+        }
     };
     let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
     failed.fold(end, |text, aspect| format!("{text}, fails the {} checks", aspect.name()))

@@ -151,7 +151,10 @@ mod tests {
         let card = ScoreCard { runs: vec![run], ..ScoreCard::default() };
         let lines = BTreeMap::from_iter(card.summary_rows());
         assert_eq!(lines["inconclusive"], "1 of the runs");
-        assert!(lines["service"].ends_with("longest gap between acknowledged writes: not measured"), "{lines:?}");
+        assert!(
+            lines["service"].ends_with("longest gap between acknowledged writes: not measured"),
+            "{lines:?}"
+        );
     }
 
     #[test]
@@ -169,8 +172,11 @@ mod tests {
             scored_run("e", &json!({"reason": "the run was stuck"})),
         ];
         let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
-        assert_eq!(lines["convergence"], "1 of 3 scenarios converged in every run, 1 in some \
-             runs, 1 in none");
+        assert_eq!(
+            lines["convergence"],
+            "1 of 3 scenarios converged in every run, 1 in some \
+             runs, 1 in none"
+        );
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));
         assert_eq!(lines["inconclusive"], "2 of the runs");

@@ -44,8 +44,11 @@ impl ScenarioRun<'_> {
     ) -> StepResult {
         match oracle {
             _ if self.oracles.is_at_dead_end => {
-                self.record_skipped_line(expectation, "an earlier check found that the cluster \
-                     cannot make progress");
+                self.record_skipped_line(
+                    expectation,
+                    "an earlier check found that the cluster \
+                     cannot make progress",
+                );
                 Ok(())
             }
             _ if self.oracles.is_creation_rejected && self.observed_cluster().is_err() => {
@@ -220,8 +223,10 @@ impl ScenarioRun<'_> {
                 && resource.condition_status("Progressing") == Some(false);
             let rejection = spec::spec_rejection(&run.oracles.object);
             Ok(match (rejection, observed.check_converged(resource.wanted)) {
-                (Some((reason, _)), _) => DeadEnd(format!("the operator rejects the spec with \
-                     reason {reason}")),
+                (Some((reason, _)), _) => DeadEnd(format!(
+                    "the operator rejects the spec with \
+                     reason {reason}"
+                )),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
                     "the etcd version change needs a backup first, but the backup store in the \
@@ -310,12 +315,18 @@ impl ScenarioRun<'_> {
             // This matches the scheduler's error text.
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
-                return Ok(DeadEnd("the nodes lack the resources for the second cluster that this \
-                     check creates".to_owned()));
+                return Ok(DeadEnd(
+                    "the nodes lack the resources for the second cluster that this \
+                     check creates"
+                        .to_owned(),
+                ));
             }
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
-                return Ok(Waiting("the second cluster, created with the same spec for \
-                     comparison, has not reached phase Running".to_owned()));
+                return Ok(Waiting(
+                    "the second cluster, created with the same spec for \
+                     comparison, has not reached phase Running"
+                        .to_owned(),
+                ));
             };
             let edited = run.read_owned_objects(&edited).await?;
             let new = run.read_owned_objects(&new).await?;

@@ -83,8 +83,9 @@ impl ScenarioRun<'_> {
                 revision: it.highest,
                 because: "the latest state in the backup store had revision",
             }),
-            to => self
-                .min_revision_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
+            to => {
+                self.min_revision_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok()))
+            }
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =

@@ -44,8 +44,12 @@ pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         let found = state.own.iter().position(|own| it.user_object().as_ref() == Some(own));
         let own = it.user_object().map_or_else(String::new, |own| own.to_string());
-        let why = || format!("the scenario has no {own} to delete at this point: add `a {own} \
-             exists` first");
+        let why = || {
+            format!(
+                "the scenario has no {own} to delete at this point: add `a {own} \
+             exists` first"
+            )
+        };
         state.own.remove(found.ok_or_else(why)?);
         Ok(())
     },

@@ -11,7 +11,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect <size> members|member within <duration>",
         "the cluster has this many healthy voting members, they agree on the member list, and \
          the EtcdCluster status reports the same",
-        |values| build_member_count_expectation(values, |count, within| Expectation::Members { count, within }),
+        |values| {
+            build_member_count_expectation(values, |count, within| Expectation::Members {
+                count,
+                within,
+            })
+        },
     ),
     expectation_with_args(
         "expect <size> members|member",
@@ -24,12 +29,22 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect <size> members|member for <duration>",
         "the cluster keeps this many healthy voters, unchanged for the whole duration",
-        |values| build_member_count_expectation(values, |count, lasting| Expectation::Stays { count, lasting }),
+        |values| {
+            build_member_count_expectation(values, |count, lasting| Expectation::Stays {
+                count,
+                lasting,
+            })
+        },
     ),
     expectation_with_args(
         "expect the second cluster at size <size> within <duration>",
         "the second cluster has this many healthy voters, and its status matches",
-        |values| build_member_count_expectation(values, |count, within| Expectation::Beside { count, within }),
+        |values| {
+            build_member_count_expectation(values, |count, within| Expectation::Beside {
+                count,
+                within,
+            })
+        },
     ),
     expectation_with_args(
         "expect nothing is left within <duration>",
@@ -64,7 +79,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
         "the message of the most recently requested EtcdBackup contains this text",
-        |values| build_mentions_expectation(values, |text, within| Expectation::BackupNames { text, within }),
+        |values| {
+            build_mentions_expectation(values, |text, within| Expectation::BackupNames {
+                text,
+                within,
+            })
+        },
     ),
     expectation_with_args(
         "expect the cluster is restored within <duration>",
@@ -96,7 +116,12 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect the status mentions <title> within <duration>",
         "the reason or message of a status condition contains this text",
-        |values| build_mentions_expectation(values, |text, within| Expectation::StatusNames { text, within }),
+        |values| {
+            build_mentions_expectation(values, |text, within| Expectation::StatusNames {
+                text,
+                within,
+            })
+        },
     ),
     expectation_with_args(
         "expect no write stalled longer than <duration>",

@@ -158,7 +158,10 @@ fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<State
     Some(Statement::Cluster(cluster))
 }
 
-fn parse_number_setting(values: &[SlotValue], make: fn(u32) -> EnvironmentSetting) -> Option<Statement> {
+fn parse_number_setting(
+    values: &[SlotValue],
+    make: fn(u32) -> EnvironmentSetting,
+) -> Option<Statement> {
     if let [Number(number)] = values { Some(Statement::Environment(make(*number))) } else { None }
 }
 

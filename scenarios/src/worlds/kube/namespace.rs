@@ -125,7 +125,9 @@ impl RunNamespace {
         for (uid, name) in self.list_pvcs().await? {
             // Other users of the namespace may have created PVCs during the run.
             let is_named = |it: &&str| format!("-{name}-").contains(&format!("-{it}-"));
-            if !self.preexisting_pvc_uids.contains(&uid) && pvc_owners.iter().chain([&cluster]).any(is_named) {
+            if !self.preexisting_pvc_uids.contains(&uid)
+                && pvc_owners.iter().chain([&cluster]).any(is_named)
+            {
                 ignore_not_found(claims.delete(&name, &DeleteParams::default()).await)?;
             }
         }

@@ -47,7 +47,11 @@ impl PortForward {
 impl PortForwarder {
     pub(super) fn new(mut kubectl_arguments: Vec<String>, namespace: &str) -> Self {
         kubectl_arguments.extend(["--namespace", namespace, "port-forward"].map(str::to_owned));
-        Self { arguments: kubectl_arguments, runtime: Handle::current(), forwards: Mutex::default() }
+        Self {
+            arguments: kubectl_arguments,
+            runtime: Handle::current(),
+            forwards: Mutex::default(),
+        }
     }
 
     /// Returns a local address that is forwarded to `port` of the pod, starting kubectl if needed.

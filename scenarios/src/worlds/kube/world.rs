@@ -87,11 +87,14 @@ impl KubeWorld {
     }
 
     /// Returns the environment variables for a fault's shell command, including `POD` and `NODE` of the target pod.
-    async fn fault_command_env(&self, fault: &ActiveFault) -> Result<CommandEnv, WorldOperationError> {
+    async fn fault_command_env(
+        &self,
+        fault: &ActiveFault,
+    ) -> Result<CommandEnv, WorldOperationError> {
         let pods: Api<Pod> = Api::namespaced(self.kube.clone(), &self.namespace);
         let pod = pods.get(&fault.victim.pod).await;
-        let pod =
-            pod.map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
+        let pod = pod
+            .map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
         let mut env = self.cluster_wide_command_env();
         env.extend(pod_command_env(&pod));
         Ok(env)
@@ -222,7 +225,8 @@ impl World for KubeWorld {
 
     async fn freeze(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::Pause, HostCommand::Resume);
-        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?).await
+        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?)
+            .await
     }
 
     /// Isolates the member from everything but its own node, like a failed overlay network. Probes keep passing.
@@ -257,7 +261,8 @@ impl World for KubeWorld {
             NodePowerState::KubeletDown => (HostCommand::KubeletDown, HostCommand::KubeletUp),
             NodePowerState::OldFiles | NodePowerState::On => return Err(unsupported_error("")),
         };
-        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?).await
+        self.run_fault_command_with_undo(fault, commands, self.fault_command_env(fault).await?)
+            .await
     }
 
     /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its

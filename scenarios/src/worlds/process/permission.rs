@@ -69,7 +69,9 @@ fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
     if found {
         text.push_str("\n  or run this command as root");
     } else {
-        text.push_str("\n  run this command as root. If you use a container, start it with --privileged");
+        text.push_str(
+            "\n  run this command as root. If you use a container, start it with --privileged",
+        );
     }
     text
 }

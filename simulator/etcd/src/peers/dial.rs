@@ -181,7 +181,12 @@ async fn wait_until_stream_stale(dial_in: &Notify) {
 }
 
 /// Logs why a stream ended, unless the reason is the same as last time.
-fn log_stream_end(process: &Process, peer: u64, ended: &StreamEndReason, last: &mut Option<StreamEndReason>) {
+fn log_stream_end(
+    process: &Process,
+    peer: u64,
+    ended: &StreamEndReason,
+    last: &mut Option<StreamEndReason>,
+) {
     if last.as_ref() == Some(ended) {
         return;
     }

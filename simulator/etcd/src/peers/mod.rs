@@ -102,11 +102,21 @@ impl Peers {
             }
             let (dial_urls, urls_to_dial) = watch::channel(targets);
             let dial_in = Arc::new(Notify::new());
-            let dialling =
-                dial::keep_peer_stream_open(Arc::clone(server), id, urls_to_dial, Arc::clone(&dial_in));
+            let dialling = dial::keep_peer_stream_open(
+                Arc::clone(server),
+                id,
+                urls_to_dial,
+                Arc::clone(&dial_in),
+            );
             server.process().spawn(dialling);
-            let peer =
-                Peer { urls, outbox: None, held_proposals: Vec::new(), dial_urls, dial_in, connected: None };
+            let peer = Peer {
+                urls,
+                outbox: None,
+                held_proposals: Vec::new(),
+                dial_urls,
+                dial_in,
+                connected: None,
+            };
             table.insert(id, peer);
         }
     }
@@ -123,7 +133,9 @@ impl Peers {
         let encoded = OutgoingMessage { body, is_snapshot };
         match &peer.outbox {
             Some(outbox) => outbox.try_send(encoded).is_ok(),
-            None if kind == MessageType::MsgPropose && peer.held_proposals.len() < OUTBOX_CAPACITY => {
+            None if kind == MessageType::MsgPropose
+                && peer.held_proposals.len() < OUTBOX_CAPACITY =>
+            {
                 peer.held_proposals.push(encoded);
                 true
             }

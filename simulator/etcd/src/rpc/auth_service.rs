@@ -76,7 +76,10 @@ impl GrpcApi {
     }
 
     /// Converts a Maintenance call's failed auth check to a gRPC status. Some etcd releases use the code `Unknown`.
-    pub(super) fn map_maintenance_auth_error(&self, checked: Result<(), Failure>) -> Result<(), Status> {
+    pub(super) fn map_maintenance_auth_error(
+        &self,
+        checked: Result<(), Failure>,
+    ) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
         match checked {

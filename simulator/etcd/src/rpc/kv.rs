@@ -71,7 +71,9 @@ impl PbKvService for GrpcApi {
             return Err(Failure::EmptyKey.into());
         }
         let applied = self.replicate_as_caller(&credentials, Op::Delete(request)).await?;
-        let Applied::Delete(mut response) = applied else { return Err(wrong_response_type_error()) };
+        let Applied::Delete(mut response) = applied else {
+            return Err(wrong_response_type_error());
+        };
         response.header = self.header_with_applied_revision(response.header);
         Ok(Response::new(response))
     }

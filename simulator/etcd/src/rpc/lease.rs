@@ -8,7 +8,9 @@ use etcd_client::proto::{
 use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, wrong_response_type_error};
+use super::{
+    GrpcApi, ResponseStream, RpcResult, auth_service::Credentials, wrong_response_type_error,
+};
 use crate::{auth::AuthFailure, command::Op, failure::Failure, state::Applied};
 
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;

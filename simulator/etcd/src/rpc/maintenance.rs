@@ -12,7 +12,8 @@ use sha2::{Digest as _, Sha256};
 use tonic::{Request, Response, Status};
 
 use super::{
-    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header, wrong_response_type_error,
+    AllowedMemberRoles, GrpcApi, ResponseStream, RpcResult, response_header,
+    wrong_response_type_error,
 };
 use crate::{
     command::Op,

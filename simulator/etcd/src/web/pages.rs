@@ -168,7 +168,8 @@ async fn handle_readyz(
     let mut checks =
         vec![("data_corruption", check_no_corrupt_alarm(server)), ("serializable_read", Ok(()))];
     if !query.has_param_with_value("exclude", "linearizable_read") {
-        let read = read.run_read_unless_skipped(server).await.map_err(|failure| failure.to_string());
+        let read =
+            read.run_read_unless_skipped(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", read));
     }
     if server.with_member(|member| member.quirks().learners_are_unready) {

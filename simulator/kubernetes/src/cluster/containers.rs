@@ -83,7 +83,10 @@ pub(super) struct ProgramlessRuntime {
 
 /// Each time a container starts, ends the containers that should exit at once, such as init containers. This is a
 /// separate task because it reads pods from the API server, which is locked while a kubelet starts a container.
-pub(super) async fn run_container_exit_loop(api: Arc<Mutex<ApiServer>>, runtime: Arc<Mutex<ProgramlessRuntime>>) {
+pub(super) async fn run_container_exit_loop(
+    api: Arc<Mutex<ApiServer>>,
+    runtime: Arc<Mutex<ProgramlessRuntime>>,
+) {
     let started = Arc::clone(&runtime.lock().started);
     loop {
         started.notified().await;

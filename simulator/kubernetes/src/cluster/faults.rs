@@ -183,7 +183,11 @@ impl FaultTable {
     }
 
     /// Counts one hit on the oldest fault that matches `call` and that `select` accepts. Returns `select`'s result.
-    fn trigger_matching_fault<T>(&self, call: &ApiRequest, select: impl Fn(usize, FaultEffect) -> Option<T>) -> Option<T> {
+    fn trigger_matching_fault<T>(
+        &self,
+        call: &ApiRequest,
+        select: impl Fn(usize, FaultEffect) -> Option<T>,
+    ) -> Option<T> {
         let mut chosen = None;
         // Counters do not concern the watches, so this reports no change.
         self.0.send_if_modified(|rules| {
@@ -220,7 +224,10 @@ impl FaultTable {
     }
 
     pub(super) fn trigger_lost_reply_fault(&self, call: &ApiRequest) -> bool {
-        self.trigger_matching_fault(call, |_, effect| (effect == FaultEffect::LoseReply).then_some(())).is_some()
+        self.trigger_matching_fault(call, |_, effect| {
+            (effect == FaultEffect::LoseReply).then_some(())
+        })
+        .is_some()
     }
 
     /// Wraps a watch stream so that current and future faults affect it. `from` is the watch's starting revision.
@@ -300,7 +307,9 @@ impl FaultyWatch {
         }
         let events = serde_json::Deserializer::from_slice(lines).into_iter::<Value>();
         for _ in events.flatten().filter(|event| event["type"] != "BOOKMARK") {
-            self.table.trigger_matching_fault(&self.call, |_, effect| (effect == FaultEffect::Stall).then_some(()));
+            self.table.trigger_matching_fault(&self.call, |_, effect| {
+                (effect == FaultEffect::Stall).then_some(())
+            });
         }
     }
 }

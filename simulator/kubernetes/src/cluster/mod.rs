@@ -145,7 +145,11 @@ impl Drop for Cluster {
 }
 
 /// Creates a cluster that started [`INITIAL_CLUSTER_AGE`] ago, and runs its control plane up to `now`.
-fn bootstrap(seed: u64, now: Timestamp, containers: &mut ProgramlessRuntime) -> (ApiServer, ControlPlane) {
+fn bootstrap(
+    seed: u64,
+    now: Timestamp,
+    containers: &mut ProgramlessRuntime,
+) -> (ApiServer, ControlPlane) {
     let created = now - INITIAL_CLUSTER_AGE;
     let mut api = ApiServer::new_at_time(seed, created);
     let mut plane = ControlPlane::new(ControlPlaneOptions { seed, ..Default::default() });

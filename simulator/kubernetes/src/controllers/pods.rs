@@ -39,7 +39,9 @@ pub fn available_at(pod: &Value, min_ready_seconds: i64) -> Option<Timestamp> {
 /// Whether the pod has been ready for `min_ready_seconds`.
 #[must_use]
 pub fn is_available(pod: &Value, min_ready_seconds: i64, now: Timestamp) -> bool {
-    is_ready(pod) && (min_ready_seconds == 0 || available_at(pod, min_ready_seconds).is_some_and(|at| at <= now))
+    is_ready(pod)
+        && (min_ready_seconds == 0
+            || available_at(pod, min_ready_seconds).is_some_and(|at| at <= now))
 }
 
 #[must_use]

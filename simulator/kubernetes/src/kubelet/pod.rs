@@ -326,7 +326,9 @@ impl PodWorker {
             pod["status"] = status;
             match context.cluster.update_status(&PODS, pod) {
                 Ok(pod) => self.pod = pod,
-                Err(_) => self.sync_at = Some(context.time_after_random_delay(context.timings.kubelet)),
+                Err(_) => {
+                    self.sync_at = Some(context.time_after_random_delay(context.timings.kubelet))
+                }
             }
         }
         for container in &mut self.containers {

@@ -95,7 +95,8 @@ impl PodWorker {
         let container = &mut self.containers[index];
         let Some(pause) = container.crash.delay_if_backing_off(failed, now) else {
             container.crash.record_retry(failed, now);
-            container.start_at = Some(context.time_after_random_delay(context.timings.container_start));
+            container.start_at =
+                Some(context.time_after_random_delay(context.timings.container_start));
             return;
         };
         // The back-off appears in the status only at the next sync, as on a real node, where the status is written

@@ -234,8 +234,9 @@ fn downward_api_files(
     let mut files = FileContents::new();
     for item in source.items("/items") {
         let path = item.text("/fieldRef/fieldPath");
-        let value = resolve_field_ref(pod, path, addresses)
-            .map_err(|_| MountFailureCause::NotModelled(format!("the downward API fieldPath {path}")))?;
+        let value = resolve_field_ref(pod, path, addresses).map_err(|_| {
+            MountFailureCause::NotModelled(format!("the downward API fieldPath {path}"))
+        })?;
         files.insert(item.text("/path").to_owned(), value.into_bytes());
     }
     Ok(files)

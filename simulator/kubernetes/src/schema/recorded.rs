@@ -113,7 +113,8 @@ fn replay_recorded_scenario(scenario: &Value) {
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled = expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
+                    let settled =
+                        expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
                     assert_same_managed_fields(&settled, expected, &what);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
@@ -148,7 +149,11 @@ fn replay_recorded_scenario(scenario: &Value) {
 
 /// Returns the recorded object `expected`, but with the `managedFields` of the simulator's result, `found`. If only
 /// their timestamps differ from `before`, restores the old timestamps, as the real API server does.
-fn expected_with_simulated_managed_fields(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
+fn expected_with_simulated_managed_fields(
+    before: Option<&Value>,
+    found: &Value,
+    expected: &Value,
+) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {

@@ -108,7 +108,11 @@ impl SimNet {
     /// Adds hooks to a tokio runtime `builder` to track each task's host. `on_poll` is called before each poll of a
     /// task.
     #[cfg(tokio_unstable)]
-    pub fn add_task_hooks(&self, builder: &mut Builder, on_poll: impl Fn() + Send + Sync + 'static) {
+    pub fn add_task_hooks(
+        &self,
+        builder: &mut Builder,
+        on_poll: impl Fn() + Send + Sync + 'static,
+    ) {
         let tracker = || self.shared.tracker.clone();
         let (spawned, enter, leave, ended) = (tracker(), tracker(), tracker(), tracker());
         builder

@@ -220,7 +220,9 @@ impl<'a> Campaign<'a> {
         let first = self.found.iter().find(|other| other.attempt.cause == *cause);
         let is_new_cause = first.is_none();
         let message = match first {
-            Some(first) => format!("seed {seed}: failed with the same cause as seed {}\n", first.attempt.seed),
+            Some(first) => {
+                format!("seed {seed}: failed with the same cause as seed {}\n", first.attempt.seed)
+            }
             None => show::format_failed_run(&found),
         };
         self.found.push(found);

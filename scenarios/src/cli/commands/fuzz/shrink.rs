@@ -92,7 +92,9 @@ impl Campaign<'_> {
         let arguments = campaign_worker_args(self.options);
         let mut on_progress = |tried: u32, smallest: &Scenario| {
             let left = fault_count(smallest);
-            let line = format!("seed {seed}: {tried} smaller scenarios tried; best so far has {left} faults");
+            let line = format!(
+                "seed {seed}: {tried} smaller scenarios tried; best so far has {left} faults"
+            );
             self.show_progress(&line);
         };
         let smallest =

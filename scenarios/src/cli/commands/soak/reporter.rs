@@ -284,8 +284,10 @@ impl<'a> SoakReporter<'a> {
         let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.save_file(&format!("{name}.html"), &page)?;
         let (file, page) = (file.display(), page.display());
-        Ok(vec![format!("scenario that replays the failed episode on a new cluster: {file}, HTML \
-         report: {page}")])
+        Ok(vec![format!(
+            "scenario that replays the failed episode on a new cluster: {file}, HTML \
+         report: {page}"
+        )])
     }
 }
 

@@ -104,8 +104,11 @@ fn format_run_counts(failed: u64, runs: u64) -> String {
 pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> String {
     let KnownFailureCause { cause, file, note, .. } = known;
     let seeds = format_seeds(&known.seeds);
-    format!("known to fail: {note} (see {file}). This {} failure ({cause}) was hit by \
-     {seeds}", cause.verdict)
+    format!(
+        "known to fail: {note} (see {file}). This {} failure ({cause}) was hit by \
+     {seeds}",
+        cause.verdict
+    )
 }
 
 /// Returns an introduction, then one coverage line each for planner rules, actions, waiting reasons and faults.

@@ -116,7 +116,11 @@ impl ChartBuilder<'_> {
         for (from, to, margin) in self.time_spans_of_equal_value(|snapshot| snapshot.margin) {
             let (x, width) = (self.canvas.time_to_x(from), self.span_width(from, to));
             let (height, fill, hint) = match margin {
-                None => (PIXELS_PER_VOTER, "#e5e7eb", "quorum is unknown: no member returned a member list".into()),
+                None => (
+                    PIXELS_PER_VOTER,
+                    "#e5e7eb",
+                    "quorum is unknown: no member returned a member list".into(),
+                ),
                 Some(margin) if margin < 0 => {
                     let height = PIXELS_PER_VOTER * -margin as f64;
                     (height, "#c0262d", format!("{} voters short of a majority", -margin))

@@ -27,7 +27,8 @@ pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let in_effect = plans.plans_in_effect();
     match join_deduplicated_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
         Some(rules) => Some(format!("during: {rules}")),
-        None => (!in_effect.is_empty()).then(|| "routine reconciliation (not caused by a planner rule)".to_owned()),
+        None => (!in_effect.is_empty())
+            .then(|| "routine reconciliation (not caused by a planner rule)".to_owned()),
     }
 }
 
@@ -55,7 +56,8 @@ pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     if !has_plans {
         return String::new();
     }
-    let mut html = String::from("<h2>Operator writes and the planner rules that caused them</h2>\n");
+    let mut html =
+        String::from("<h2>Operator writes and the planner rules that caused them</h2>\n");
     let (earlier, last) = rows.split_at(rows.len().saturating_sub(MAX_EXPANDED_WRITES));
     if !earlier.is_empty() {
         html += &format!(

@@ -176,7 +176,8 @@ impl Dial for InterceptingDialer {
     fn dial(&self, host: &str, port: u16) -> BoxFuture<'_, Result<Client, Error>> {
         let host = host.to_owned();
         Box::pin(async move {
-            let channel = self.dialer.open_channel(&host, port, OPERATOR_CONNECTION_TIMEOUTS, None).await?;
+            let channel =
+                self.dialer.open_channel(&host, port, OPERATOR_CONNECTION_TIMEOUTS, None).await?;
             self.tap.wrap_etcd_channel(channel).await
         })
     }
@@ -189,8 +190,10 @@ impl Dial for InterceptingDialer {
     ) -> BoxFuture<'_, Result<Client, Error>> {
         let (host, tls) = (host.to_owned(), tls.clone());
         Box::pin(async move {
-            let channel =
-                self.dialer.open_channel(&host, port, OPERATOR_CONNECTION_TIMEOUTS, Some(&tls)).await?;
+            let channel = self
+                .dialer
+                .open_channel(&host, port, OPERATOR_CONNECTION_TIMEOUTS, Some(&tls))
+                .await?;
             self.tap.wrap_etcd_channel(channel).await
         })
     }

@@ -159,7 +159,9 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
     let is_changed = |field: &&str| {
         let (new, old) = (&job["spec"][field], &live["spec"][field]);
         match *field {
-            "template" if never_started => without_scheduling_fields(new) != without_scheduling_fields(old),
+            "template" if never_started => {
+                without_scheduling_fields(new) != without_scheduling_fields(old)
+            }
             _ => new != old,
         }
     };

@@ -37,12 +37,18 @@ pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
 }
 
 /// Validates a workload's `spec.selector`. An empty selector is rejected with `empty_error`, if that is set.
-pub(super) fn check_selector(spec: &Value, empty_error: Option<&str>, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_selector(
+    spec: &Value,
+    empty_error: Option<&str>,
+    causes: &mut Vec<StatusCause>,
+) {
     let selector = &spec["selector"];
     let missing = !selector.is_object();
     if missing {
         causes.push(StatusCause::required("spec.selector", ""));
-    } else if let Some(empty_error) = empty_error.filter(|_| selector.as_object().is_some_and(Map::is_empty)) {
+    } else if let Some(empty_error) =
+        empty_error.filter(|_| selector.as_object().is_some_and(Map::is_empty))
+    {
         causes.push(StatusCause::invalid("spec.selector", "{}", empty_error));
     }
     let labels = &spec["template"]["metadata"]["labels"];

@@ -11,7 +11,8 @@ type CompactPolicyRule = (&'static str, &'static str, &'static str);
 const READ_VERBS: &str = "get list watch";
 const WRITE_VERBS: &str = "create delete deletecollection patch update";
 const READ_WRITE_VERBS: &str = "create delete deletecollection get list patch update watch";
-const SENSITIVE_READ_RESOURCES: &str = "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
+const SENSITIVE_READ_RESOURCES: &str =
+    "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
 
 const VIEW_RULES: &[CompactPolicyRule] = &[
     (

@@ -26,7 +26,9 @@ impl ApiServer {
         live: Option<&Value>,
     ) -> ApiResult {
         let Some(user) = writer.user.filter(|user| !user.is_privileged()) else { return Ok(()) };
-        if r.group != ROLES.group || live.is_some_and(|live| differs_only_in_gc_metadata(object, live)) {
+        if r.group != ROLES.group
+            || live.is_some_and(|live| differs_only_in_gc_metadata(object, live))
+        {
             return Ok(());
         }
         let why = if matches!(&*r.kind, "Role" | "ClusterRole") {
@@ -70,7 +72,12 @@ impl ApiServer {
         self.decide_access(user, &request).allowed
     }
 
-    fn describe_role_escalation(&self, user: &User, role: &Value, live: Option<&Value>) -> Option<String> {
+    fn describe_role_escalation(
+        &self,
+        user: &User,
+        role: &Value,
+        live: Option<&Value>,
+    ) -> Option<String> {
         let rules: Vec<&Value> = role.items("/rules").iter().collect();
         self.describe_escalation(user, role.namespace(), &rules).or_else(|| {
             // An aggregation rule can collect any permission.

@@ -79,7 +79,9 @@ impl ApiServer {
         let mut errors = Vec::new();
         for grant in self.grants(user, request.namespace()) {
             match self.referenced_rules(grant.binding) {
-                Some(rules) if rules.iter().any(|rule| rules::rule_allows_request(rule, request)) => {
+                Some(rules)
+                    if rules.iter().any(|rule| rules::rule_allows_request(rule, request)) =>
+                {
                     return Decision { allowed: true, reason: format!("RBAC: allowed by {grant}") };
                 }
                 Some(_) => {}

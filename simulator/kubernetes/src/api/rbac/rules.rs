@@ -12,7 +12,8 @@ pub(crate) fn string_items(list: &Value) -> impl Iterator<Item = &str> + Clone {
 }
 
 pub(super) fn rule_allows_request(rule: &Value, request: &RequestAttributes) -> bool {
-    let lists = |field: &str, item: &str| string_items(&rule[field]).any(|it| it == "*" || it == item);
+    let lists =
+        |field: &str, item: &str| string_items(&rule[field]).any(|it| it == "*" || it == item);
     match request {
         RequestAttributes::Resource(request) => {
             lists("apiGroups", &request.group)

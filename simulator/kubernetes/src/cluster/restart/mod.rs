@@ -237,7 +237,9 @@ impl<'a> RestartCheck<'a> {
 
     async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {
         let next_attempt = || log.wait_for_more_attempts_than(log.attempt_count());
-        let quiet = async { while timeout(self.quiet_period_with_restart_delay(), next_attempt()).await.is_ok() {} };
+        let quiet = async {
+            while timeout(self.quiet_period_with_restart_delay(), next_attempt()).await.is_ok() {}
+        };
         timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled_error())
     }
 

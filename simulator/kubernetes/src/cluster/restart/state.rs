@@ -107,7 +107,9 @@ impl ClusterState {
         let compared = resources.iter().filter(|resource| is_resource_compared(&resource.id));
         let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
         let all = objects.iter().flat_map(|(_, objects)| objects);
-        let live = all.filter_map(|object| generated_name(object)).map(|it| (it, GENERATED_SUFFIX_PLACEHOLDER));
+        let live = all
+            .filter_map(|object| generated_name(object))
+            .map(|it| (it, GENERATED_SUFFIX_PLACEHOLDER));
         let deleted = generated.into_iter().map(|name| (name, DELETED_SUFFIX_PLACEHOLDER));
         let mut generated: BTreeMap<String, &str> = deleted.collect();
         generated.extend(live);

@@ -77,7 +77,8 @@ impl DeploymentSync<'_, '_> {
                 set["metadata"]["annotations"][key] = value.clone();
             }
         }
-        let newest_old = self.old_replica_set_indexes().into_iter().map(|old| revision(&self.sets[old])).max();
+        let newest_old =
+            self.old_replica_set_indexes().into_iter().map(|old| revision(&self.sets[old])).max();
         let (current, next) = (revision(set), newest_old.unwrap_or(0) + 1);
         if current < next {
             if current > 0 {

@@ -18,8 +18,10 @@ use crate::{
 impl DeploymentSync<'_, '_> {
     /// Whether the Deployment's `spec.replicas` has changed since one of its non-empty ReplicaSets was last resized.
     pub(super) fn is_scaling(&self) -> bool {
-        let mut desired =
-            self.non_empty_replica_set_indexes().into_iter().filter_map(|it| self.replicas_at_last_resize(it));
+        let mut desired = self
+            .non_empty_replica_set_indexes()
+            .into_iter()
+            .filter_map(|it| self.replicas_at_last_resize(it));
         desired.any(|desired| desired != self.spec.replicas)
     }
 

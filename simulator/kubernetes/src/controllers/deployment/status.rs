@@ -48,7 +48,10 @@ impl DeploymentSync<'_, '_> {
             ("updatedReplicas", updated),
             ("readyReplicas", self.sum_over_replica_sets("/status/readyReplicas")),
             ("availableReplicas", available),
-            ("unavailableReplicas", (self.sum_over_replica_sets("/spec/replicas") - available).max(0)),
+            (
+                "unavailableReplicas",
+                (self.sum_over_replica_sets("/spec/replicas") - available).max(0),
+            ),
         ];
         set_status_counts(&mut self.deployment, &counts);
         let (status, reason, message) = if available >= self.spec.min_available {
@@ -69,7 +72,8 @@ impl DeploymentSync<'_, '_> {
         self.update_counts();
         self.update_progress(&before);
         let newest_first = self.new.into_iter().chain(self.old_replica_set_indexes());
-        let mut failures = newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE_CONDITION));
+        let mut failures =
+            newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE_CONDITION));
         match failures.next().cloned() {
             Some(it) => {
                 let (status, reason) = (it.text("/status"), it.text("/reason"));
@@ -87,7 +91,9 @@ impl DeploymentSync<'_, '_> {
         }
         let status = &self.deployment["status"];
         // After a complete rollout, pods that fail or are added do not start the deadline again.
-        if old_replicas(status) == 0 && self.has_progress_reason(ProgressingReason::NewReplicaSetAvailable) {
+        if old_replicas(status) == 0
+            && self.has_progress_reason(ProgressingReason::NewReplicaSetAvailable)
+        {
             return;
         }
         let subject = match self.new {
@@ -113,11 +119,16 @@ impl DeploymentSync<'_, '_> {
 
     /// Returns when a rollout in progress times out.
     fn progress_deadline(&self) -> Option<Timestamp> {
-        let ended = [ProgressingReason::NewReplicaSetAvailable, ProgressingReason::ProgressDeadlineExceeded];
+        let ended = [
+            ProgressingReason::NewReplicaSetAvailable,
+            ProgressingReason::ProgressDeadlineExceeded,
+        ];
         if ended.into_iter().any(|reason| self.has_progress_reason(reason)) {
             return None;
         }
-        let since = timestamp_from_json(&self.deployment.condition(PROGRESSING_CONDITION)?["lastUpdateTime"]);
+        let since = timestamp_from_json(
+            &self.deployment.condition(PROGRESSING_CONDITION)?["lastUpdateTime"],
+        );
         since?.checked_add(self.spec.progress_deadline?).ok()
     }
 
@@ -149,7 +160,12 @@ impl DeploymentSync<'_, '_> {
 
     pub(super) fn set_progress(&mut self, progress: ProgressingReason, message: &str) {
         if self.spec.progress_deadline.is_some() {
-            self.set_condition(PROGRESSING_CONDITION, progress.status(), &reason_text(progress), message);
+            self.set_condition(
+                PROGRESSING_CONDITION,
+                progress.status(),
+                &reason_text(progress),
+                message,
+            );
         }
     }
 

@@ -36,11 +36,23 @@ impl JobSync<'_, '_> {
         let succeeded = integer_at(&self.job, "/status/succeeded");
         let completions = self.job["spec"]["completions"].as_i64().unwrap_or(1);
         let (kind, reason, message) = if self.exceeds_backoff_limit() {
-            (FAILURE_TARGET_CONDITION, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
+            (
+                FAILURE_TARGET_CONDITION,
+                "BackoffLimitExceeded",
+                "Job has reached the specified backoff limit",
+            )
         } else if self.active_deadline().is_some_and(|at| at <= self.cluster.now()) {
-            (FAILURE_TARGET_CONDITION, "DeadlineExceeded", "Job was active longer than specified deadline")
+            (
+                FAILURE_TARGET_CONDITION,
+                "DeadlineExceeded",
+                "Job was active longer than specified deadline",
+            )
         } else if succeeded >= completions && self.active_pods().is_empty() {
-            (SUCCESS_CRITERIA_MET_CONDITION, "CompletionsReached", "Reached expected number of succeeded pods")
+            (
+                SUCCESS_CRITERIA_MET_CONDITION,
+                "CompletionsReached",
+                "Reached expected number of succeeded pods",
+            )
         } else {
             return;
         };

@@ -21,7 +21,8 @@ pub(super) fn prune_unapplied_fields(
     managers: &ManagedFields,
     node: &TypeNode,
 ) -> Value {
-    let still_applied = managers.get(applier).map_or_else(FieldSet::default, |entry| entry.set.clone());
+    let still_applied =
+        managers.get(applier).map_or_else(FieldSet::default, |entry| entry.set.clone());
     if previous.difference(&still_applied).is_empty() {
         // Fast path: an operator usually applies the same fields repeatedly.
         return merged.clone();

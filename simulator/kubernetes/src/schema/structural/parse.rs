@@ -94,7 +94,11 @@ impl KeywordReader<'_> {
             Some(Value::Bool(false)) => AdditionalProperties::None,
             Some(schema) => {
                 let path = self.path.child_field("additionalProperties");
-                AdditionalProperties::Of(Box::new(parse_schema(schema, &path, child_nesting(level))?))
+                AdditionalProperties::Of(Box::new(parse_schema(
+                    schema,
+                    &path,
+                    child_nesting(level),
+                )?))
             }
         })
     }

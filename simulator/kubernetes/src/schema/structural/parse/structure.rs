@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{SchemaPath, SchemaNesting, SchemaResult};
+use super::{SchemaNesting, SchemaPath, SchemaResult};
 use crate::schema::structural::{
     defaults,
     schema::{JsonType, ListType, Schema},

@@ -19,7 +19,11 @@ type InferredType<'a> = Option<(&'a Schema, bool)>;
 ///
 /// # Errors
 /// Returns the real API server's message if the rule uses an undefined field or does not evaluate to a boolean.
-pub(super) fn check_rule(rule: &IdedExpr, schema: &Schema, is_resource: bool) -> Result<(), String> {
+pub(super) fn check_rule(
+    rule: &IdedExpr,
+    schema: &Schema,
+    is_resource: bool,
+) -> Result<(), String> {
     match infer_schema(rule, schema, is_resource)? {
         Some((schema, _)) if schema.kind.is_some_and(|kind| kind != JsonType::Boolean) => {
             Err("cel expression must evaluate to a bool".to_owned())
