@@ -21,7 +21,7 @@ use super::{
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::{
         LogFilesByHistory, RestoreSelection, history_id_of, log_files_of_same_history,
-        select_with_remaining_log,
+        select_backup_and_later_log,
     },
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
@@ -139,7 +139,7 @@ async fn search_cluster_files(
             if is_named {
                 return Ok(vec![backup.into()]);
             }
-            return Ok(vec![select_with_remaining_log(backup, &files.log)]);
+            return Ok(vec![select_backup_and_later_log(backup, &files.log)]);
         }
     };
     backups.retain(|it| query.etcd_version_can_restore(it));

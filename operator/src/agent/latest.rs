@@ -15,7 +15,7 @@ use super::{
     fetch_error::{FetchError, LatestStateIncomplete},
     log::HistoryId,
     selection::{
-        RestoreSelection, history_id_of, log_files_of_same_history, select_with_remaining_log,
+        RestoreSelection, history_id_of, log_files_of_same_history, select_backup_and_later_log,
     },
 };
 use crate::restorable::{DataCopyRevisions, RestorableRevisions, RevisionGap};
@@ -94,7 +94,7 @@ fn select_latest_state(
     match (restorable.unrestorable_tail(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
-            Ok(RestoreSelection { skipped, ..select_with_remaining_log(base, &files.log) })
+            Ok(RestoreSelection { skipped, ..select_backup_and_later_log(base, &files.log) })
         }
         (gap, _) => {
             let gap =

@@ -93,7 +93,7 @@ pub(super) fn log_files_of_same_history<'a>(
 }
 
 /// Selects the full backup `stored` plus the change log files after it, up to the first gap in the log.
-pub(super) fn select_with_remaining_log(
+pub(super) fn select_backup_and_later_log(
     stored: StoredBackup,
     log: &LogFilesByHistory,
 ) -> RestoreSelection {

@@ -52,7 +52,7 @@ pub struct EtcdBackupSpec {
     pub store: Option<Store>,
 
     /// The validation errors found while deserializing the spec.
-    #[serde(skip_serializing_if = "super::always_skip")]
+    #[serde(skip_serializing_if = "super::always_skip_serializing")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 }

@@ -143,12 +143,12 @@ pub struct EtcdClusterSpec {
     pub bootstrap: Option<Bootstrap>,
 
     /// The validation errors found while deserializing the spec.
-    #[serde(skip_serializing_if = "super::always_skip")]
+    #[serde(skip_serializing_if = "super::always_skip_serializing")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 
     /// Whether the spec is invalid but seems to request encryption. If so, backups pause rather than run unencrypted.
-    #[serde(skip_serializing_if = "super::always_skip")]
+    #[serde(skip_serializing_if = "super::always_skip_serializing")]
     #[schemars(skip)]
     pub(crate) encryption_unclear: bool,
 }

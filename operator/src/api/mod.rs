@@ -91,7 +91,7 @@ pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
 pub use user::{
     Access, EtcdUser, EtcdUserSpec, EtcdUserStatus, KeyPermission, MAX_USERS_PER_CLUSTER, user_crd,
 };
-pub(crate) use workload_identity::google_audiences;
+pub(crate) use workload_identity::google_token_audiences;
 
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
@@ -134,7 +134,7 @@ pub fn spec_schemas() -> [Value; 3] {
 }
 
 /// A `skip_serializing_if` predicate for internal fields that are set during deserialization and never serialized.
-fn always_skip<T>(_: &T) -> bool {
+fn always_skip_serializing<T>(_: &T) -> bool {
     true
 }
 

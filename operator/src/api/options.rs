@@ -70,7 +70,7 @@ pub struct EtcdOptions {
     /// Additional etcd flags by name, for example `warning-apply-duration: 200ms`. The same name works for every etcd
     /// release, with or without the `experimental-` prefix. Flags that the operator manages are rejected.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::keys_and_values")]
+    #[schemars(schema_with = "schema::string_map_schema")]
     pub flags: BTreeMap<String, String>,
 }
 

@@ -37,7 +37,7 @@ pub struct PodTemplate {
 
     /// Labels that a node must have to run a member.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::keys_and_values")]
+    #[schemars(schema_with = "schema::string_map_schema")]
     pub node_selector: BTreeMap<String, String>,
 
     /// Tolerations of the member pods.
@@ -85,12 +85,12 @@ pub struct PodTemplate {
 pub struct PodMetadata {
     /// Labels to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::keys_and_values")]
+    #[schemars(schema_with = "schema::string_map_schema")]
     pub labels: BTreeMap<String, String>,
 
     /// Annotations to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "schema::keys_and_values")]
+    #[schemars(schema_with = "schema::string_map_schema")]
     pub annotations: BTreeMap<String, String>,
 }
 

@@ -9,7 +9,7 @@ use super::{
     EtcdClusterSpec, EtcdOptions, EtcdUserSpec, Maintenance, Restore, SecretReference, SpecError,
     Store, TlsOptions, contains_age_secret_key,
     flags::{flag_conflict, flag_error},
-    google_audiences, parse_recipients,
+    google_token_audiences, parse_recipients,
     references::object_name_errors,
 };
 
@@ -234,7 +234,7 @@ impl Store {
         let account = azure.map(|it| it.account.as_deref().unwrap_or_default());
         if self.volume.is_none() && !named {
             Some("has no credentials: set credentialsSecretRef or serviceAccountName")
-        } else if provider.is_some_and(|it| google_audiences(it).is_none()) {
+        } else if provider.is_some_and(|it| google_token_audiences(it).is_none()) {
             Some(
                 "has a serviceAccountName but no valid provider: set workloadIdentityProvider \
                  to projects/PROJECT/locations/LOCATION/clusters/CLUSTER on GKE, or to \

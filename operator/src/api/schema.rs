@@ -44,7 +44,7 @@ pub(super) fn anything(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Schema of a string map, such as labels or annotations.
-pub(super) fn keys_and_values(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn string_map_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string"}})
 }
 

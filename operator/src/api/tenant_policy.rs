@@ -103,7 +103,7 @@ impl TenantPolicy {
         self.restricted || !self.allowed_join_targets.is_empty()
     }
 
-    pub(crate) fn lists_join_target(&self, host: &str) -> bool {
+    pub(crate) fn is_join_target_listed(&self, host: &str) -> bool {
         let host = normalize_host(host);
         let mut entries = self.allowed_join_targets.iter().map(|it| normalize_host(it));
         entries.any(|entry| match entry.strip_prefix('*') {
@@ -301,11 +301,11 @@ mod tests {
         let allowed_join_targets = entries.map(str::to_owned).to_vec();
         let policy = TenantPolicy { allowed_join_targets, ..TenantPolicy::default() };
         for host in ["etcd.EXAMPLE.org.", "a.b.old.example.org", "192.0.2.1", "2001:DB8::1"] {
-            assert!(policy.lists_join_target(host), "{host}");
+            assert!(policy.is_join_target_listed(host), "{host}");
         }
         for host in ["a.etcd.example.org", "old.example.org", "bold.example.org", "192.0.2.10", ""]
         {
-            assert!(!policy.lists_join_target(host), "{host}");
+            assert!(!policy.is_join_target_listed(host), "{host}");
         }
         assert!(policy.limits_join_targets() && restricted().limits_join_targets());
         assert!(!TenantPolicy::default().limits_join_targets());

@@ -59,7 +59,7 @@ pub struct EtcdUserSpec {
     pub permissions: Vec<KeyPermission>,
 
     /// Errors found while parsing and validating the spec.
-    #[serde(skip_serializing_if = "super::always_skip")]
+    #[serde(skip_serializing_if = "super::always_skip_serializing")]
     #[schemars(skip)]
     pub(crate) refused: Vec<super::SpecError>,
 }

@@ -11,7 +11,7 @@ pub(crate) struct TokenAudiences {
 /// Returns the token audiences needed to authenticate to Google, or `None` if `provider` is malformed. `provider` is
 /// the resource name or URL of a workload identity provider. It may also name a GKE cluster, because a GKE cluster acts
 /// as a provider in its project's workload identity pool.
-pub(crate) fn google_audiences(provider: &str) -> Option<TokenAudiences> {
+pub(crate) fn google_token_audiences(provider: &str) -> Option<TokenAudiences> {
     let provider = provider.trim();
     let name = &provider[provider.find("projects/")?..];
     let parts: Vec<&str> = name.split('/').collect();
@@ -40,16 +40,16 @@ mod tests {
     fn providers_parse_with_or_without_the_api_host() {
         let own = "projects/12/locations/global/workloadIdentityPools/p/providers/k";
         for before in ["", "//iam.googleapis.com/", "https://iam.googleapis.com/"] {
-            let found = google_audiences(&format!("{before}{own}\n")).expect("a provider");
+            let found = google_token_audiences(&format!("{before}{own}\n")).expect("a provider");
             assert_eq!(found.of_token, format!("https://iam.googleapis.com/{own}"));
             assert_eq!(found.of_exchange, format!("//iam.googleapis.com/{own}"));
         }
         let gke = "projects/shop/locations/europe-west1/clusters/prod";
-        let found = google_audiences(gke).expect("a cluster");
+        let found = google_token_audiences(gke).expect("a cluster");
         assert_eq!(found.of_token, "shop.svc.id.goog");
         let cluster = format!("https://container.googleapis.com/v1/{gke}");
         assert_eq!(found.of_exchange, format!("identitynamespace:shop.svc.id.goog:{cluster}"));
-        assert_eq!(google_audiences("projects/shop"), None);
+        assert_eq!(google_token_audiences("projects/shop"), None);
     }
 
     #[test]
@@ -57,7 +57,7 @@ mod tests {
         let link =
             "https://container.googleapis.com/v1/projects/shop/zones/europe-west1-b/clusters/prod";
         let name = "projects/shop/locations/europe-west1-b/clusters/prod";
-        let audiences = |provider| google_audiences(provider).expect("a cluster");
+        let audiences = |provider| google_token_audiences(provider).expect("a cluster");
         assert_eq!(audiences(link), audiences(name));
     }
 }

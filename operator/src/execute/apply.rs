@@ -130,8 +130,11 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
-        let client_service =
-            if is_draining { services::draining_client_service } else { services::client_service };
+        let client_service = if is_draining {
+            services::client_service_without_draining_pods
+        } else {
+            services::client_service
+        };
         for service in [services::peer_service(desired), client_service(desired)] {
             match self.apply_service(&service, live, basis).await {
                 // Report a rejected Service only after all other objects have been applied.
@@ -367,7 +370,7 @@ impl Executor<'_> {
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
             claim["metadata"]["annotations"][stateful_set::CREATED_FOR_ANNOTATION] =
-                json!(stateful_set::volume_request_key(class.as_deref(), size));
+                json!(stateful_set::format_class_and_size(class.as_deref(), size));
         }
         self.create_object::<PersistentVolumeClaim>(name, claim).await
     }

@@ -205,8 +205,8 @@ impl JoinPermissionChecker<'_> {
     }
 
     fn is_host_listed(&self, host: &str) -> bool {
-        self.policy.lists_join_target(host)
-            || self.policy.lists_join_target(self.strip_cluster_domain(host))
+        self.policy.is_join_target_listed(host)
+            || self.policy.is_join_target_listed(self.strip_cluster_domain(host))
     }
 
     fn strip_cluster_domain<'a>(&self, host: &'a str) -> &'a str {

@@ -82,7 +82,7 @@ pub fn client_service(desired: &Desired) -> Value {
 }
 
 /// Renders the client Service with a selector that excludes the pods that the operator is draining.
-pub(crate) fn draining_client_service(desired: &Desired) -> Value {
+pub(crate) fn client_service_without_draining_pods(desired: &Desired) -> Value {
     let mut service = client_service(desired);
     service["spec"]["selector"][SERVING_LABEL] = json!("true");
     service

@@ -120,7 +120,7 @@ pub const REPLACEABLE_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 pub(crate) const CREATED_FOR_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
 /// Formats a requested StorageClass and size as the value of [`CREATED_FOR_ANNOTATION`].
-pub(crate) fn volume_request_key(class: Option<&str>, size: &Quantity) -> String {
+pub(crate) fn format_class_and_size(class: Option<&str>, size: &Quantity) -> String {
     format!("{}/{}", class.unwrap_or_default(), size.0)
 }
 
@@ -191,7 +191,7 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     let mut annotations = desired.claims.annotations.clone();
     let (key, value) = ARGOCD_NO_PRUNE_ANNOTATION;
     annotations.insert(key.to_owned(), value.to_owned());
-    let request = volume_request_key(desired.storage_class.as_deref(), size);
+    let request = format_class_and_size(desired.storage_class.as_deref(), size);
     annotations.insert(CREATED_FOR_ANNOTATION.to_owned(), request);
     PersistentVolumeClaim {
         metadata: ObjectMeta {

@@ -182,7 +182,7 @@ pub(crate) fn active_certificates_secret(
 const SERVER_NAME_KEY: &str = "server-name";
 
 /// Returns the environment variables that pass the TLS credentials in `secret` to a helper pod, such as a backup pod.
-pub(super) fn agent_env_vars(secret: &str) -> Vec<Value> {
+pub(super) fn agent_tls_env_vars(secret: &str) -> Vec<Value> {
     let all = [
         (CA_ENV_VAR, CA_BUNDLE_KEY),
         (CLIENT_CERT_ENV_VAR, "operator.crt"),

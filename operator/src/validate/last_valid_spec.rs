@@ -117,7 +117,7 @@ pub(super) fn check_newer_validation_rules(
 
 /// Returns every error from the rules that earlier releases lacked. A truncated list could hide a newly made error.
 fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
-    let windows = spec.maintenance.iter().flat_map(Maintenance::never_open_window_warnings);
+    let windows = spec.maintenance.iter().flat_map(Maintenance::warnings_for_impossible_schedules);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
     let suites = spec.cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
     let others = spec.reference_errors().into_iter().chain(spec.pod_label_count_error());

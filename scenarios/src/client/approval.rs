@@ -24,12 +24,12 @@ impl User {
         self.annotate_cluster(cluster, &key, Some(value)).await
     }
 
-    pub(crate) async fn save_approval(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn remember_requested_approval(&self, cluster: &str) -> WorldResult {
         *self.saved_approval.lock() = Some(self.read_requested_approval(cluster).await?);
         Ok(())
     }
 
-    /// Sets the approval annotation that `save_approval` remembered, even if the approval is outdated by now.
+    /// Sets the approval annotation that `remember_requested_approval` remembered, even if the approval is outdated by now.
     pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };

@@ -31,12 +31,12 @@ impl User {
         self.create_neighbour(cluster, "window", never_opens).await
     }
 
-    pub(crate) async fn create_large_neighbour(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn create_neighbour_with_large_spec(&self, cluster: &Cluster) -> WorldResult {
         let patch = json!({"size": 0, "padding": "x".repeat(LARGE_SPEC_BYTES)});
         self.create_neighbour(cluster, "large", patch).await
     }
 
-    pub(crate) async fn create_deep_neighbour(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn create_neighbour_with_nested_spec(&self, cluster: &Cluster) -> WorldResult {
         // The spec itself is the first level.
         let nested = (1..DEEP_SPEC_LEVELS).fold(json!(1), |inner, _| json!({"a": inner}));
         self.create_neighbour(cluster, "deep", json!({"size": 0, "padding": nested})).await

@@ -105,7 +105,10 @@ impl User {
     }
 
     /// Checks that continuous backup has archived the recorded recovery point. If not, returns what is still missing.
-    pub(crate) async fn check_target_archived(&self, cluster: &str) -> UserResult<Option<String>> {
+    pub(crate) async fn check_recovery_point_archived(
+        &self,
+        cluster: &str,
+    ) -> UserResult<Option<String>> {
         let recorded = self.restore_target.lock().as_ref().map(|it| (it.at, it.then));
         let Some((at, then)) = recorded else {
             return Ok(Some("the scenario must run `record a restore target` first".to_owned()));

@@ -15,8 +15,8 @@ use crate::{
             DataEffect,
             generic::ANNOTATE,
             neighbours::{
-                CREATE_BROKEN_NEIGHBOURS, CREATE_DEEP_NEIGHBOUR, CREATE_HANGING_NEIGHBOURS,
-                CREATE_JOINING_NEIGHBOUR,
+                CREATE_BROKEN_NEIGHBOURS, CREATE_HANGING_NEIGHBOURS, CREATE_JOINING_NEIGHBOUR,
+                CREATE_NESTED_SPEC_NEIGHBOUR,
             },
         },
         slot::SlotValue,
@@ -39,7 +39,7 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
     }
     let lines = match random.random_range(0..4) {
         0 => vec![CREATE_BROKEN_NEIGHBOURS.to_instruction()],
-        1 => vec![CREATE_DEEP_NEIGHBOUR.to_instruction()],
+        1 => vec![CREATE_NESTED_SPEC_NEIGHBOUR.to_instruction()],
         // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
         2 if !scenario.instructions().any(deletes_cluster) => {
             join_attempt_instructions(scenario.unscripted, &mut random)

@@ -71,7 +71,7 @@ impl PlaceholderValues {
     }
 }
 
-pub(crate) fn check_known(text: &str) -> Result<(), UnknownPlaceholder> {
+pub(crate) fn check_placeholder_names(text: &str) -> Result<(), UnknownPlaceholder> {
     PlaceholderValues::default().expand(text).map(drop)
 }
 
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn an_unknown_or_unclosed_placeholder_is_an_error() {
         for text in ["${cluster}", "${backup+1}", "${time+soon}", "${revision"] {
-            assert!(check_known(text).is_err(), "{text}");
+            assert!(check_placeholder_names(text).is_err(), "{text}");
         }
     }
 }

@@ -34,7 +34,8 @@ impl FromStr for YamlFlowMapping {
             let hint = if text.contains("${") { "; put placeholders in double quotes" } else { "" };
             InvalidYaml(format!("{}{hint}", error.to_string().lines().next().unwrap_or_default()))
         };
-        placeholder::check_known(text).map_err(|unknown| InvalidYaml(unknown.to_string()))?;
+        placeholder::check_placeholder_names(text)
+            .map_err(|unknown| InvalidYaml(unknown.to_string()))?;
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
         let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(explain)?;

@@ -4,9 +4,7 @@ use super::{
     Action,
     lexer::Word,
     sentence::{FileSection, Sentence, Statement, alias_sentences, canonical_sentences},
-    slot::{
-        SlotValue, describe_expected_value, parse_placeholder_value, words_in_placeholder_value,
-    },
+    slot::{SlotValue, count_placeholder_words, describe_expected_value, parse_placeholder_value},
 };
 pub use crate::compat::scenario_matching::*;
 
@@ -104,7 +102,7 @@ fn match_sentence(
                 values.push(parse_fault(words, at)?);
                 return Ok(values);
             }
-            let width = words_in_placeholder_value(slot, &words[at.min(words.len())..]);
+            let width = count_placeholder_words(slot, &words[at.min(words.len())..]);
             let taken = words.get(at..words.len().min(at + width));
             let filled =
                 taken.filter(|taken| !taken.is_empty()).map(|it| parse_placeholder_value(slot, it));

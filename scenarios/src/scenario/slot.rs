@@ -63,7 +63,7 @@ impl fmt::Display for SlotValue {
 }
 
 /// Returns how many of `words` make up the value of the placeholder `slot`. For example, `60 s` takes two words.
-pub(super) fn words_in_placeholder_value(slot: &str, words: &[Word]) -> usize {
+pub(super) fn count_placeholder_words(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
             let is_number = number.text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
@@ -115,7 +115,7 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
         "title" => parse_title(text),
         "key" => parse_annotation_key(text),
         "value" => {
-            placeholder::check_known(text).map_err(|unknown| unknown.to_string())?;
+            placeholder::check_placeholder_names(text).map_err(|unknown| unknown.to_string())?;
             Ok(SlotValue::Quoted(text.to_owned()))
         }
         "yaml" => text.parse::<YamlFlowMapping>().map(SlotValue::Yaml).map_err(|it| it.to_string()),

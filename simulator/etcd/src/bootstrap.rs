@@ -49,7 +49,7 @@ pub(super) fn bootstrap_data_dir(member_id: u64, members: &[PbMember]) -> DataDi
 
 /// Creates the data directory for a member that joins an existing cluster. The member must contact `peers` to receive
 /// the Raft log, but its own log is empty and lists no members. The peers' URLs are therefore stored outside the log.
-pub(super) fn joining_member_data_dir(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
+pub(super) fn new_data_dir_for_join(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
     let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(DataDirIdentity { member: member_id, cluster });
     DataDir { identity, remotes, ..DataDir::default() }

@@ -9,7 +9,7 @@ use etcd_client::proto::PbMember;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    bootstrap::{bootstrap_data_dir, initial_members, joining_member_data_dir},
+    bootstrap::{bootstrap_data_dir, initial_members, new_data_dir_for_join},
     config::Config,
     disk::DataDir,
     identity::cluster_id,
@@ -99,7 +99,7 @@ async fn join_existing(
     })?;
     check_version_with_peers(process, config, version, &existing, own).await?;
     process.trace(format_args!("joins cluster {cluster_id:x}"));
-    Ok(joining_member_data_dir(own, cluster_id, &existing))
+    Ok(new_data_dir_for_join(own, cluster_id, &existing))
 }
 
 /// Finds the member ID for each name in `--initial-cluster`, by looking for the member in `existing` with the same peer

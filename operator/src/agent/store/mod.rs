@@ -28,7 +28,7 @@ use super::{
 use crate::{
     api::{
         AzureStore, GcsStore, S3Store, STORE_TOKEN_FILE_ENV_VAR, ServerSideEncryption, Store,
-        google_audiences,
+        google_token_audiences,
     },
     error::error_chain_to_string,
 };
@@ -177,7 +177,7 @@ fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
     text.map(str::trim).filter(|it| !it.is_empty())
 }
 
-type OpenResult = Result<Arc<dyn ObjectStore>, StoreError>;
+type OpenStoreResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
 /// Fetches credentials once, so that a failure is attributed to the identity provider and not later to the store.
 async fn check_credentials<C>(
@@ -186,7 +186,11 @@ async fn check_credentials<C>(
     credentials.get_credential().await.map(drop).map_err(StoreError::NotIdentified)
 }
 
-async fn open_s3_store(store: &S3Store, context: &AgentContext, retry: RetryConfig) -> OpenResult {
+async fn open_s3_store(
+    store: &S3Store,
+    context: &AgentContext,
+    retry: RetryConfig,
+) -> OpenStoreResult {
     let region = trimmed_non_empty(store.region.as_deref()).unwrap_or("us-east-1");
     let endpoint = trimmed_non_empty(store.endpoint.as_deref()).map(normalize_endpoint);
     let bucket = store.bucket.trim();
@@ -259,13 +263,13 @@ async fn open_gcs_store(
     store: &GcsStore,
     context: &AgentContext,
     retry: RetryConfig,
-) -> OpenResult {
+) -> OpenStoreResult {
     let builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(store.bucket.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))
         .with_retry(retry.clone());
     let built = if store.service_account_name.is_some() {
-        let provider = store.workload_identity_provider.as_deref().and_then(google_audiences);
+        let provider = store.workload_identity_provider.as_deref().and_then(google_token_audiences);
         let token = required_env_var(context, STORE_TOKEN_FILE_ENV_VAR).map(str::to_owned);
         let (Some(provider), Ok(token)) = (provider, token) else {
             return Err(StoreError::NoIdentity(
@@ -290,7 +294,7 @@ async fn open_azure_store(
     store: &AzureStore,
     context: &AgentContext,
     retry: RetryConfig,
-) -> OpenResult {
+) -> OpenStoreResult {
     let mut builder = MicrosoftAzureBuilder::new()
         .with_container_name(store.container.trim())
         .with_http_connector(SharedClientConnector(context.http.clone()))

@@ -51,7 +51,7 @@ const EMPTY_LISTING: (StatusCode, &str) = (StatusCode::OK, "<ListBucketResult></
 async fn open_fake_s3(
     fields: Value,
     lists: (StatusCode, &'static str),
-) -> (OpenResult, RecordedRequests) {
+) -> (OpenStoreResult, RecordedRequests) {
     let mut s3 = json!({"bucket": "backups", "credentialsSecretRef": {"name": "keys"}});
     for (field, value) in fields.as_object().expect("fields") {
         s3[field] = value.clone();

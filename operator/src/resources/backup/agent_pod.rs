@@ -117,7 +117,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
     arguments.extend(from.more.iter().cloned());
     let resources = template::agent_resources(from.resources);
     let mut container = agent_container(from.image, &arguments, from.store, resources);
-    let tls = from.tls.as_deref().map(tls::agent_env_vars).into_iter().flatten();
+    let tls = from.tls.as_deref().map(tls::agent_tls_env_vars).into_iter().flatten();
     for variable in tls.chain(literal_env_vars(from.variables)) {
         push_to_array(&mut container["env"], variable);
     }

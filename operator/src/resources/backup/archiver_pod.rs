@@ -63,7 +63,7 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     let resources =
         json!({"requests": BTreeMap::from(ARCHIVER_RESOURCE_REQUESTS), "limits": limits});
     let mut container = agent_container(from.image, &arguments, store, resources);
-    let tls = from.over_tls.then(|| tls::agent_env_vars(&identity.tls_secret_name()));
+    let tls = from.over_tls.then(|| tls::agent_tls_env_vars(&identity.tls_secret_name()));
     for variable in tls.into_iter().flatten().chain(literal_env_vars(from.variables)) {
         push_to_array(&mut container["env"], variable);
     }

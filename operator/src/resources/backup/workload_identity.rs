@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::agent_template::AGENT_CONTAINER;
 use crate::{
-    api::{STORE_TOKEN_FILE_ENV_VAR, Store, google_audiences},
+    api::{STORE_TOKEN_FILE_ENV_VAR, Store, google_token_audiences},
     resources::pod::push_to_array,
 };
 
@@ -28,7 +28,7 @@ pub(super) fn with_workload_identity(mut pod: Value, store: &Store) -> Value {
         pod["metadata"]["labels"][AZURE_WORKLOAD_IDENTITY_LABEL] = json!("true");
     }
     let provider = store.gcs.as_ref().and_then(|it| it.workload_identity_provider.as_deref());
-    if let Some(audiences) = provider.and_then(google_audiences) {
+    if let Some(audiences) = provider.and_then(google_token_audiences) {
         let token = json!({"audience": audiences.of_token, "expirationSeconds": 3600, "path": TOKEN_FILE_NAME});
         let sources = json!([{"serviceAccountToken": token}]);
         let volume = json!({"name": "identity", "projected": {"sources": sources}});

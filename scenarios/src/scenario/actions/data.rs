@@ -162,7 +162,7 @@ static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
         state.noted = true;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.save_approval(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.remember_requested_approval(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 

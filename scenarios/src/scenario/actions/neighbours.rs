@@ -5,7 +5,7 @@ use super::{ACTION_DEFAULTS, ActionDefinition};
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_BROKEN_NEIGHBOURS,
     &CREATE_HUGE_SPEC_NEIGHBOUR,
-    &CREATE_DEEP_NEIGHBOUR,
+    &CREATE_NESTED_SPEC_NEIGHBOUR,
     &CREATE_HANGING_NEIGHBOURS,
     &CREATE_JOINING_NEIGHBOUR,
 ];
@@ -26,15 +26,15 @@ pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition 
 static CREATE_HUGE_SPEC_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a huge spec",
     meaning: "creates an EtcdCluster with a 1 MB spec in another namespace",
-    act: |user, cluster, _| Box::pin(user.create_large_neighbour(cluster)),
+    act: |user, cluster, _| Box::pin(user.create_neighbour_with_large_spec(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
-pub(crate) static CREATE_DEEP_NEIGHBOUR: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_NESTED_SPEC_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a deeply nested spec",
     meaning: "creates an EtcdCluster in another namespace, with a spec that is nested 125 levels \
          deep",
-    act: |user, cluster, _| Box::pin(user.create_deep_neighbour(cluster)),
+    act: |user, cluster, _| Box::pin(user.create_neighbour_with_nested_spec(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 

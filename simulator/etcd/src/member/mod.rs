@@ -365,7 +365,7 @@ impl Member {
     }
 
     /// Stops the member and fails all pending requests with [`Failure::Stopped`].
-    pub(super) fn fail_requests(&mut self) {
+    pub(super) fn stop_and_fail_requests(&mut self) {
         self.stopped = true;
         for (_, sender) in std::mem::take(&mut self.waiting) {
             // The caller may have dropped the receiver.

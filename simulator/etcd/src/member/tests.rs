@@ -6,7 +6,7 @@ use etcd_client::proto::{PbMember, PbPutRequest};
 
 use super::*;
 use crate::{
-    bootstrap::{bootstrap_data_dir, initial_members, joining_member_data_dir, replay},
+    bootstrap::{bootstrap_data_dir, initial_members, new_data_dir_for_join, replay},
     disk::Disk,
     identity::member_id,
     membership::Change,
@@ -221,7 +221,7 @@ impl World {
         let member = PbMember { id, peer_ur_ls, is_learner: true, ..PbMember::default() };
         let answer = self.change(through, &Change::Add(member));
         let cluster = self.members[&through].state().cluster;
-        self.boot(id, joining_member_data_dir(id, cluster, &[]));
+        self.boot(id, new_data_dir_for_join(id, cluster, &[]));
         (id, answer)
     }
 
@@ -361,7 +361,7 @@ fn a_member_that_has_ended_waits_for_nothing_in_the_past() {
     world.run(Duration::from_secs(2));
     let id = world.up()[0];
     let member = world.members.get_mut(&id).expect("it is up");
-    member.fail_requests();
+    member.stop_and_fail_requests();
     let later = world.now + Duration::from_secs(60);
     member.run_due_ticks(later);
     assert!(member.plan_next_wakeup() > later);
@@ -376,7 +376,7 @@ fn a_leader_that_removes_itself_ends_and_another_takes_over() {
     let mut answer = answer.expect("a leader takes it");
     world.run(50 * MS);
     assert_eq!(world.ended.get(&leader), Some(&MemberExitReason::Removed));
-    world.with_member(leader, |member, _| member.fail_requests());
+    world.with_member(leader, |member, _| member.stop_and_fail_requests());
     // It answers or it ends first: chance decides.
     let answer = answer.try_recv().expect("told something");
     assert!(matches!(answer, Ok(_) | Err(Failure::Stopped)), "{answer:?}");
@@ -393,7 +393,7 @@ fn a_follower_that_lost_its_log_panics_as_etcd_does() {
     world.crash(victim);
     world.disks.remove(&victim);
     let cluster = world.members.values().next().expect("members").state().cluster;
-    world.boot(victim, joining_member_data_dir(victim, cluster, &[]));
+    world.boot(victim, new_data_dir_for_join(victim, cluster, &[]));
     world.run(Duration::from_secs(1));
     assert!(
         matches!(world.ended.get(&victim), Some(MemberExitReason::LogLost { last: 0, .. })),

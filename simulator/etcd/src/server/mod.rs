@@ -285,7 +285,7 @@ impl Server {
         self.draining.send_replace(true);
         {
             let mut member = self.member.lock();
-            member.fail_requests();
+            member.stop_and_fail_requests();
             member.sync_commit_index();
         }
         let server = Arc::clone(self);

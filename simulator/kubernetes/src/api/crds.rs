@@ -42,7 +42,7 @@ impl ApiServer {
     }
 
     /// If the CRD of `r` was only just established, returns the time until which a create request must wait.
-    pub(super) fn new_crd_create_delay_end(
+    pub(super) fn earliest_create_time_for_new_crd(
         &self,
         arrived: Timestamp,
         r: &Resource,
@@ -68,7 +68,7 @@ impl ApiServer {
         object: &Value,
         live: Option<&Value>,
     ) -> Vec<StatusCause> {
-        let Some(version) = self.registry.custom_version(r) else { return Vec::new() };
+        let Some(version) = self.registry.find_crd_version(r) else { return Vec::new() };
         let errors = version.schema.validate(object, live);
         let mut causes: Vec<StatusCause> = errors
             .iter()

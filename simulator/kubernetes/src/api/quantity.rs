@@ -6,7 +6,7 @@
 use std::{cmp::Ordering, fmt};
 
 /// Parses a quantity into billionths of a unit. Returns `None` if it is invalid.
-pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
+pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
     let split = text.find(|c: char| !c.is_ascii_digit() && !"+-.".contains(c));
     let (number, suffix) = text.split_at(split.unwrap_or(text.len()));
     let (sign, digits) = match number.strip_prefix('-') {
@@ -29,7 +29,7 @@ pub(crate) fn parse_nanos(text: &str) -> Option<i128> {
 /// with the largest possible suffix: `1.5Gi` becomes `1536Mi` (Kubernetes API reference, `Quantity`). Binary suffixes
 /// stay binary where possible. The amount is first rounded up to a multiple of `precision`, given in units of 10^-9.
 pub(super) fn canonicalize_quantity(text: &str, precision: i128) -> Option<String> {
-    let exact = parse_nanos(text)?;
+    let exact = parse_quantity_as_nanos(text)?;
     let amount = (exact + (precision - 1) * exact.signum()) / precision * precision;
     let suffix = unit_suffix(text);
     let with_exponent = suffix.len() > 1 && suffix.starts_with(['e', 'E']);
@@ -66,7 +66,7 @@ pub(crate) struct ParsedQuantity {
 impl ParsedQuantity {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let binary = BINARY_SUFFIXES.contains(&unit_suffix(text));
-        Some(Self { nanos: parse_nanos(text)?, binary })
+        Some(Self { nanos: parse_quantity_as_nanos(text)?, binary })
     }
 
     pub(super) fn from_count(number: usize) -> Self {
@@ -187,10 +187,14 @@ mod tests {
         for (one, other) in
             [("1Gi", "1024Mi"), ("1", "1000m"), ("0.5", "500m"), ("1e3", "1k"), ("2E", "2000P")]
         {
-            assert_eq!(parse_nanos(one).unwrap(), parse_nanos(other).unwrap(), "{one} {other}");
+            assert_eq!(
+                parse_quantity_as_nanos(one).unwrap(),
+                parse_quantity_as_nanos(other).unwrap(),
+                "{one} {other}"
+            );
         }
-        assert!(parse_nanos("2Gi") > parse_nanos("1.5Gi"));
-        assert!(parse_nanos("-1") < parse_nanos("0"));
+        assert!(parse_quantity_as_nanos("2Gi") > parse_quantity_as_nanos("1.5Gi"));
+        assert!(parse_quantity_as_nanos("-1") < parse_quantity_as_nanos("0"));
     }
 
     #[test]
@@ -208,7 +212,7 @@ mod tests {
     fn invalid_quantities_are_rejected() {
         let beyond = ["Gi", "1e", "e3", "1e3Mi", "1e99"];
         for text in ["", "lots", "1 Gi", "1GiB", "--1", "1.2.3", "."].into_iter().chain(beyond) {
-            assert_eq!(parse_nanos(text), None, "{text:?}");
+            assert_eq!(parse_quantity_as_nanos(text), None, "{text:?}");
         }
     }
 }

@@ -56,7 +56,7 @@ impl Registry {
     }
 
     /// Returns the CRD version that defines `r`, or `None` for a built-in resource.
-    pub(super) fn custom_version(&self, r: &Resource) -> Option<&CustomVersion> {
+    pub(super) fn find_crd_version(&self, r: &Resource) -> Option<&CustomVersion> {
         self.custom.get(r.id.as_ref())?.served_version_for(r)
     }
 

@@ -49,7 +49,7 @@ pub(super) fn object_quota_usage(r: &Resource, object: &Value) -> ResourceAmount
     used
 }
 
-pub(crate) fn quota_usage_of_one(name: &str) -> ResourceAmounts {
+pub(crate) fn single_object_quota_usage(name: &str) -> ResourceAmounts {
     ResourceAmounts::from([(name.to_owned(), ParsedQuantity::from_count(1))])
 }
 

@@ -90,7 +90,7 @@ fn validate(claim: &Value) -> Vec<StatusCause> {
     }
     match spec["resources"]["requests"]["storage"].as_str() {
         None => causes.push(StatusCause::required("spec.resources[storage]", "")),
-        Some(size) if quantity::parse_nanos(size).is_none_or(|size| size <= 0) => {
+        Some(size) if quantity::parse_quantity_as_nanos(size).is_none_or(|size| size <= 0) => {
             let why = "must be greater than zero";
             causes.push(StatusCause::invalid_string_value("spec.resources[storage]", size, why));
         }
@@ -117,7 +117,8 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
         return vec![StatusCause::forbidden("spec", why)];
     }
     let (requested, previous) = (requested_size(claim), requested_size(live));
-    let capacity = live["status"]["capacity"]["storage"].as_str().and_then(quantity::parse_nanos);
+    let capacity =
+        live["status"]["capacity"]["storage"].as_str().and_then(quantity::parse_quantity_as_nanos);
     if requested < previous && requested < capacity.max(Some(0)) {
         let why = "field can not be less than status.capacity";
         return vec![StatusCause::forbidden("spec.resources.requests.storage", why)];
@@ -126,7 +127,7 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
 }
 
 fn requested_size(claim: &Value) -> Option<i128> {
-    quantity::parse_nanos(claim["spec"]["resources"]["requests"]["storage"].as_str()?)
+    quantity::parse_quantity_as_nanos(claim["spec"]["resources"]["requests"]["storage"].as_str()?)
 }
 
 /// Rejects expanding a PVC that is unbound or whose StorageClass does not allow expansion.

@@ -16,7 +16,7 @@ pub static CONFIG_MAPS: Resource = Resource::from_built_in_kind(&Kind {
     short_names: &[Borrowed("cm")],
     validate,
     validate_update: data::check_immutable_data_unchanged,
-    uses: |_| usage::quota_usage_of_one("configmaps"),
+    uses: |_| usage::single_object_quota_usage("configmaps"),
     columns: &[("Name", 0), ("Data", 0), ("Age", 0)],
     cells: |now, map| {
         let count = data::entry_count(&map["data"]) + data::entry_count(&map["binaryData"]);

@@ -140,7 +140,7 @@ pub(super) fn validate_object(r: &Resource, object: &Value) -> Vec<StatusCause> 
 }
 
 /// Whether the update changes fields that increment `metadata.generation`.
-pub(super) fn desired_state_changed(r: &Resource, object: &Value, live: &Value) -> bool {
+pub(super) fn should_increment_generation(r: &Resource, object: &Value, live: &Value) -> bool {
     let counted = |name: &str| match name {
         "apiVersion" | "kind" | "metadata" => false,
         "status" => !r.status,

@@ -149,7 +149,7 @@ fn qos_class(spec: &Value) -> &'static str {
         for name in ["cpu", "memory"] {
             let amount = |list: &str| {
                 let text = container["resources"][list][name].as_str();
-                text.and_then(quantity::parse_nanos).filter(|amount| *amount > 0)
+                text.and_then(quantity::parse_quantity_as_nanos).filter(|amount| *amount > 0)
             };
             let (request, limit) = (amount("requests"), amount("limits"));
             any |= request.is_some() || limit.is_some();

@@ -15,7 +15,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&Kind {
     returns_deleted: true,
     prepare_create: |quota| quota["status"] = json!({}),
     validate,
-    uses: |_| usage::quota_usage_of_one("resourcequotas"),
+    uses: |_| usage::single_object_quota_usage("resourcequotas"),
     ..Kind::DEFAULTS
 });
 

@@ -16,7 +16,7 @@ pub static SECRETS: Resource = Resource::from_built_in_kind(&Kind {
     default: set_defaults,
     validate,
     validate_update,
-    uses: |_| usage::quota_usage_of_one("secrets"),
+    uses: |_| usage::single_object_quota_usage("secrets"),
     selectable: &["type"],
     columns: &[("Name", 0), ("Type", 0), ("Data", 0), ("Age", 0)],
     cells: |now, secret| {

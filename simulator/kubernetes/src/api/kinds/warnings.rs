@@ -11,7 +11,7 @@ use super::array_items;
 use crate::{
     api::{
         names,
-        quantity::{NANOS_PER_MILLI, ParsedQuantity, parse_nanos},
+        quantity::{NANOS_PER_MILLI, ParsedQuantity, parse_quantity_as_nanos},
     },
     object::Meta,
 };
@@ -54,7 +54,7 @@ pub(super) fn claim_warnings(spec: &Value, at: &str) -> Vec<String> {
 
 fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
     let text = amount.as_str()?;
-    let is_fractional = parse_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
+    let is_fractional = parse_quantity_as_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
     let shown = ParsedQuantity::parse(text)?;
     is_fractional
         .then(|| format!("{at}: fractional byte value \"{shown}\" is invalid, must be an integer"))

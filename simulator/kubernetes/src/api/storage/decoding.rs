@@ -23,7 +23,7 @@ impl ApiServer {
         object: &mut Value,
     ) -> ApiResult<Vec<String>> {
         let go_type = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind);
-        let decoded = match (self.registry.custom_version(r), go_type) {
+        let decoded = match (self.registry.find_crd_version(r), go_type) {
             (Some(version), _) => {
                 metadata::metadata_mut(object);
                 decode_metadata(object).map(|mut unknown| {

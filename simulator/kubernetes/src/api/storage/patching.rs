@@ -45,7 +45,7 @@ impl PatchKind {
 
 impl ApiServer {
     fn type_schema(&self, r: &Resource) -> TypeSchema {
-        match self.registry.custom_version(r) {
+        match self.registry.find_crd_version(r) {
             Some(version) => version.shape.clone(),
             None => TypeSchema::builtin(&r.group, &r.kind),
         }

@@ -29,7 +29,7 @@ impl ApiServer {
             Method::GET => self.revision_wait_deadline(arrived, request.uri().query()?),
             Method::POST => {
                 let r = self.crd_resource_for_path(request.uri().path())?;
-                self.new_crd_create_delay_end(arrived, r)
+                self.earliest_create_time_for_new_crd(arrived, r)
             }
             _ => None,
         };

@@ -104,7 +104,7 @@ impl ApiServer {
         target: &ResourcePath,
     ) -> ApiResult<Selector> {
         let selectable =
-            self.registry.custom_version(&target.r).map(|version| &version.selectable[..]);
+            self.registry.find_crd_version(&target.r).map(|version| &version.selectable[..]);
         let (labels, fields) = (query.get("labelSelector"), query.get("fieldSelector"));
         Selector::parse(&target.r, selectable.unwrap_or_default(), labels, fields)
     }

@@ -164,7 +164,7 @@ impl ApiServer {
         };
         self.count_request(call.client_name(), format!("{verb} {}{subresource}", target.r));
         let mut response = self.dispatch_verb(call, &target, verb);
-        let custom = self.registry.custom_version(&target.r);
+        let custom = self.registry.find_crd_version(&target.r);
         let warning = custom.and_then(|version| version.deprecation.clone());
         let Some(warning) = warning.or(target.r.rules.deprecation.map(str::to_owned)) else {
             return response;
@@ -264,7 +264,7 @@ impl ApiServer {
     pub(crate) fn renderer(&self, call: &ParsedApiRequest, r: &Resource) -> ApiResult<Renderer> {
         let form =
             ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
-        let printer = match self.registry.custom_version(r) {
+        let printer = match self.registry.find_crd_version(r) {
             Some(version) => TablePrinter::Custom(version.columns.as_slice().into()),
             None => TablePrinter::BuiltIn(r.rules),
         };

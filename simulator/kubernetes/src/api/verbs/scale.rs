@@ -116,7 +116,7 @@ impl ApiServer {
     }
 
     pub(crate) fn scale_paths(&self, r: &Resource) -> ScalePaths {
-        let custom = self.registry.custom_version(r).and_then(|version| version.scale.clone());
+        let custom = self.registry.find_crd_version(r).and_then(|version| version.scale.clone());
         custom.unwrap_or_else(|| ScalePaths {
             spec: "spec.replicas".to_owned(),
             status: "status.replicas".to_owned(),

@@ -49,7 +49,7 @@ impl ApiServer {
     ) -> Map<String, Value> {
         let mut schemas = Map::new();
         for r in resources {
-            match self.registry.custom_version(r) {
+            match self.registry.find_crd_version(r) {
                 Some(version) => {
                     schemas.insert(crd_openapi_schema_name(r), crd_openapi_schema(r, version));
                     let object_meta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
@@ -68,7 +68,7 @@ impl ApiServer {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         let served = self.registry.all_served_resources();
         let custom = served.filter(|r| r.group == group && r.version == version);
-        for version in custom.filter_map(|r| self.registry.custom_version(r)) {
+        for version in custom.filter_map(|r| self.registry.find_crd_version(r)) {
             for byte in version.openapi.to_string().bytes() {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
             }

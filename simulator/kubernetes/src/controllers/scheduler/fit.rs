@@ -173,7 +173,7 @@ fn check_resources(pod: &Value, node: &Value, here: &[&PodWithNode]) -> Option<F
     ["cpu", "memory"].into_iter().find_map(|what| {
         let requested = total_resource_request(pod, what);
         let used: i128 = here.iter().map(|near| total_resource_request(&near.pod, what)).sum();
-        let capacity = quantity::parse_nanos(allocatable[what].as_str()?)?;
+        let capacity = quantity::parse_quantity_as_nanos(allocatable[what].as_str()?)?;
         (requested > 0 && used + requested > capacity).then_some(FilterFailure::Insufficient(what))
     })
 }
@@ -183,7 +183,7 @@ fn total_resource_request(pod: &Value, what: &str) -> i128 {
         let resources = &container["resources"];
         let amounts = [&resources["requests"][what], &resources["limits"][what]];
         let text = amounts.into_iter().find_map(Value::as_str)?;
-        quantity::parse_nanos(text)
+        quantity::parse_quantity_as_nanos(text)
     };
     pod.items("/spec/containers").iter().filter_map(amount).sum()
 }

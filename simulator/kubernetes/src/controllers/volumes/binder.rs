@@ -277,7 +277,7 @@ fn bind_claim_to_volume(
 }
 
 fn parse_quantity(quantity_text: &Value) -> i128 {
-    quantity_text.as_str().and_then(quantity::parse_nanos).unwrap_or(0)
+    quantity_text.as_str().and_then(quantity::parse_quantity_as_nanos).unwrap_or(0)
 }
 
 fn class_allows_expansion(cluster: &ControllerClient, claim: &Value) -> bool {

@@ -102,7 +102,7 @@ fn check_container<'a>(
 
 /// Checks that requests and limits are not negative, and that no request exceeds its limit.
 fn check_resources(resources: &Value, at: &str, causes: &mut Vec<StatusCause>) {
-    let amount = |value: &Value| quantity::parse_nanos(value.as_str()?);
+    let amount = |value: &Value| quantity::parse_quantity_as_nanos(value.as_str()?);
     for kind in ["limits", "requests"] {
         let amounts = resources[kind].as_object().into_iter().flatten();
         for (name, value) in amounts.filter(|(_, value)| amount(value) < Some(0)) {
