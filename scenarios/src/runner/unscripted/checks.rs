@@ -110,8 +110,12 @@ impl ScenarioRun<'_> {
             let join_waits = !observed.others.is_empty()
                 && observed.pods.len() == resource.wanted as usize
                 && resource.conditions.iter().any(|it| it.reason == "OutsideWindow");
+            // An unfinished join can leave a learner, and a learner's pod is never ready.
+            let mut unready = observed.pods.iter().filter(|pod| !pod.ready);
             let keeps_members = (join_waits || spec::spec_rejection(&run.oracles.object).is_some())
-                && observed.pods.iter().all(|pod| pod.ready);
+                && unready.all(|pod| {
+                    !observed.others.is_empty() && pod.member.as_ref().is_some_and(|it| it.learner)
+                });
             if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
                 return Ok(run.classify_unmet_expectation(observed, resource));
             }
