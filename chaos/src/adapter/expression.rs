@@ -98,7 +98,8 @@ impl Expression {
         }
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value = value.and_then(|it| {
-            convert(&it).ok_or_else(|| format!("the result {it:?} is not {expected}"))
+            let actual = it.type_of();
+            convert(&it).ok_or_else(|| format!("expected {expected}, but got type {actual}"))
         });
         let mut summary = self.summary.lock();
         summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());

@@ -23,8 +23,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
         cause: "simulates restoring the member's volume from an older snapshot. The fault is \
-                injected only if a majority of the voters would still have the member's Raft log \
-                entries",
+                injected only if a majority of the voters would still have every committed Raft \
+                entry",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,

@@ -125,8 +125,8 @@ impl BackupsMatchMetadata {
     }
 
     /// Returns the ID of the restored cluster that `revision` may come from, if a restore replaced cluster
-    /// `old_id`. A restored cluster is recognized by starting above every revision that was seen in cluster
-    /// `old_id`.
+    /// `old_id`. The first revision seen in that cluster must be above every revision seen in `old_id`, and at most
+    /// `revision`.
     fn find_replacing_cluster(&self, old_id: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&old_id)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != old_id);

@@ -37,8 +37,7 @@ impl Invariant for NeighboursAreIsolated {
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
                 "the operator wrote to the tested cluster ({call}) on behalf of an EtcdCluster in \
-                 another namespace, although the allow-join annotation does not list that \
-                 namespace"
+                 another namespace, although the allow-join annotation does not allow that"
             )),
             _ => None,
         })

@@ -133,7 +133,7 @@ impl Invariant for QuorumIsKept {
 
 impl QuorumIsKept {
     /// Returns a violation if an earlier membership change still has no quorum of live voters. A voter that is running
-    /// but has not answered yet is given [`MEMBERSHIP_CHANGE_TIMEOUT`] to answer.
+    /// but has not answered yet has until [`MEMBERSHIP_CHANGE_TIMEOUT`] after the change.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,

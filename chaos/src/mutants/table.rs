@@ -375,7 +375,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "takes-the-majority",
         story: "promotes every learner that it adds to an external etcd cluster, so the external \
-                members lose their majority",
+                members lose their majority and a partition between the two sites can stop both",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::promote_joined_learner),
     },

@@ -118,7 +118,8 @@ impl User {
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!(
-                "continuous backup is not running: status.backup.continuous is {status}"
+                "continuous backup is not following the cluster: status.backup.continuous is \
+                 {status}"
             )));
         }
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());

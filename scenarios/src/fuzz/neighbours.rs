@@ -25,7 +25,8 @@ use crate::{
 
 const NEIGHBOURS_PROBABILITY: f64 = 0.05;
 
-/// How many extra EtcdClusters try to join an unresponsive endpoint. Kept low: each costs CPU time for the whole run.
+/// How many extra EtcdClusters try to join an unresponsive endpoint. Kept low, like the size of their specs, because
+/// each costs CPU time for the whole run.
 const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 
 /// With [`NEIGHBOURS_PROBABILITY`], makes the first step also create faulty EtcdClusters in another namespace.

@@ -1,4 +1,5 @@
-//! Checks (*oracles*) for random scenarios. They hold for any sequence of actions, so a new feature needs no code here.
+//! Checks (*oracles*) for unscripted scenarios. They hold for any sequence of actions, so a new feature needs no code
+//! here.
 //!
 //! These modules are pure: the runner observes the cluster and passes in what it saw.
 //!

@@ -145,7 +145,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether the started voters would still be a quorum with one more voter. A single-member cluster may always grow.
+    /// Whether the started voters would still be a quorum with one more voter. Always true if the only voter has
+    /// started.
     pub(super) fn can_add_voter(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         // The exception lets a restored single-member cluster grow again.

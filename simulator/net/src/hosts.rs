@@ -68,7 +68,8 @@ impl Hosts {
     pub(super) fn add(&self, name: &str) -> io::Result<HostId> {
         let mut table = self.0.lock();
         let Some(ip) = table.free.pop_front() else {
-            let text = format!("no address left for host {name}: all addresses are in use");
+            let used = table.hosts.len();
+            let text = format!("no address left for host {name}: {used} addresses are in use");
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         let id = HostId(table.next);

@@ -156,8 +156,9 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     } else if options.page.is_some() && options.seeds > 1 {
         "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` accepts only one scenario and one seed; run the command once for \
-         each, or use `--world sim`"
+        "`--world process` accepts only one scenario and one seed, because a seed does not \
+         determine real-time behaviour; run the command once for each scenario, or use `--world \
+         sim`"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
          recorded; remove --trace"

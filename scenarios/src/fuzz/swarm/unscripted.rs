@@ -26,7 +26,8 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 /// - 300 s: the operator's learner timeout, and a pod's default toleration of an unreachable node.
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability that a seed enables a fault kind whose definition gives no probability (its `odds` field is 0).
+/// The probability that a seed enables a fault kind whose definition gives no probability (its `odds` field is 0). Only
+/// unscripted scenarios use such kinds.
 const DEFAULT_FAULT_KIND_PROBABILITY: f64 = 0.5;
 
 /// Picks random faults for an unscripted scenario, which is one made of random user actions.

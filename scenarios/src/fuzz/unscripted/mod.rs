@@ -33,7 +33,7 @@ use crate::{
     },
 };
 
-/// The fraction of generated scenarios that check only invariants, and end without waiting for the cluster to recover.
+/// The fraction of unscripted scenarios that check only invariants, and end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
 /// The fraction of seeds that use only a few operations, on one or two spec fields. Some states are reached only by two

@@ -177,7 +177,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect all members have the same data",
-        "all members report the same hash of their key-value store at the same revision",
+        "all members report the same hash of their keys and key history at the same revision",
         Expectation::SameData,
     ),
     expectation_without_args(

@@ -240,8 +240,8 @@ fn is_heartbeat_without_read(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is a heartbeat, a read or a write. None of these waits for a periodic heartbeat, so while a
-/// cluster sends nothing else, the simulator can save work by skipping some of the leader's heartbeats.
+/// Whether `message` is a heartbeat, a read or a write, but not a rejected append. These do not wait for a periodic
+/// heartbeat, so while a cluster sends nothing else, the simulator can save work by skipping some heartbeats.
 fn is_routine_traffic(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {

@@ -82,7 +82,8 @@ pub(super) struct ProgramlessRuntime {
 }
 
 /// Each time a container starts, ends the containers that should exit at once, such as init containers. This is a
-/// separate task because it reads pods from the API server, which is locked while a kubelet starts a container.
+/// separate task because only the pod's spec says which are init containers, and the API server is locked while a
+/// kubelet starts a container.
 pub(super) async fn run_container_exit_loop(
     api: Arc<Mutex<ApiServer>>,
     runtime: Arc<Mutex<ProgramlessRuntime>>,

@@ -230,7 +230,8 @@ impl FaultTable {
         .is_some()
     }
 
-    /// Wraps a watch stream so that current and future faults affect it. `from` is the watch's starting revision.
+    /// Wraps a watch stream so that current and future faults affect it. `from` is the revision after which the watch
+    /// starts, or `None` if it sets `sendInitialEvents`.
     pub(super) fn apply_to_watch(
         &self,
         call: &ApiRequest,

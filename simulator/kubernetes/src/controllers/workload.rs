@@ -16,7 +16,8 @@ use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 /// `parallelism` must not exhaust the simulator's memory.
 const MAX_ACTIVE_PODS: i64 = 256;
 
-/// Returns the workloads to reconcile after `change`: the object's owner or, for an orphan, those that select it.
+/// Returns the workloads to reconcile after `change`: the object's current and previous controller and, for an orphan,
+/// those that could adopt it.
 pub(super) fn owners_to_reconcile(
     change: &ObjectChange,
     api: &ApiServer,

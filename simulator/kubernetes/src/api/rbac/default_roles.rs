@@ -140,7 +140,8 @@ fn system_roles() -> Vec<Value> {
     objects.collect()
 }
 
-/// Returns the aggregated ClusterRoles `view`, `edit` (which includes `view`) and `admin` (which includes `edit`).
+/// Returns the aggregated ClusterRoles `view`, `edit` (which includes `view`) and `admin` (which includes `edit`). Each
+/// also includes every ClusterRole with its `aggregate-to-` label.
 fn user_facing_roles() -> Vec<Value> {
     let labels =
         |role: &str| json!({format!("rbac.authorization.k8s.io/aggregate-to-{role}"): "true"});

@@ -243,7 +243,8 @@ impl<'a> RestartCheck<'a> {
         timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
-    /// Returns how long the controller must make no write to count as settled, plus its downtime during a restart.
+    /// Returns how long the controller must make no write to count as settled, plus its downtime during a restart,
+    /// which must not count as quiet.
     fn quiet_period_with_restart_delay(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }

@@ -116,7 +116,8 @@ impl Process {
         stream::poll_fn(poll).boxed()
     }
 
-    /// Logs a request of the controller, and kills the controller if this is the write chosen for the restart.
+    /// Records `call` as a write if it changed a compared object, and kills the controller if that is the write chosen
+    /// for the restart. Also records failed writes and requests that the cluster does not serve.
     pub(in crate::cluster) fn record_request(
         &self,
         call: &ApiRequest,
