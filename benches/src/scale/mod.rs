@@ -28,11 +28,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The operator counts as idle only after it has made no API write for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 /// The operator still counts as idle with this many queued reconciles, because periodic checks keep being queued.
+/// The value is one second's worth of those checks.
 const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
 /// The run fails if clusters are unready and the operator writes nothing for this long. Exceeds its longest backoff.
 const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
-/// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`EDIT_INTERVAL`].
+/// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`EDIT_INTERVAL`],
+/// whether or not the operator has responded to the earlier ones.
 const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
 /// The step between the indexes of consecutively edited clusters. A prime, to spread the edits across namespaces.
@@ -225,7 +227,7 @@ impl BenchmarkRun {
                 eprintln!("status of {resource} {}: {:#}", object.key, object.parse()["status"]);
             }
         }
-        eprintln!("API requests: {:#?}", world.requests);
+        eprintln!("API requests: {}", format_request_counts(&world.requests));
         eprintln!("end of the operator's log:\n{}", self.operator.log_tail());
     }
 }
@@ -244,5 +246,9 @@ fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clust
         "    {leases:.0} Lease requests, {watches:.0} watch renewals, {others:.0} others ({:.3} per cluster)",
         others / clusters
     );
-    eprintln!("API requests during the idle period: {by_kind:?}");
+    eprintln!("API requests during the idle period: {}", format_request_counts(by_kind));
+}
+
+fn format_request_counts(by_kind: &BTreeMap<String, u64>) -> String {
+    by_kind.iter().map(|(kind, count)| format!("{count} {kind}")).collect::<Vec<_>>().join(", ")
 }

@@ -36,8 +36,8 @@ pub enum BackupError {
     #[error(
         "this backup is not among the stored backups of cluster {0}. No new backup is taken, \
          because the EtcdBackup predates the cluster. If the backup is stored elsewhere, restore \
-         it into a new cluster: point spec.bootstrap.restore at the original store and cluster \
-         name"
+         it into a new cluster: point spec.bootstrap.restore at the original store, prefix, \
+         namespace and cluster name"
     )]
     NotFound(String),
     #[error(transparent)]

@@ -100,7 +100,7 @@ async fn fetch_cluster_backup(
         return Err(FetchError::Authentication(backup.name.clone()));
     }
     info!(name = backup.name, cluster = backup.cluster, time = %backup.time, to_revision = to,
-        skipped_backups = ?reached.skipped, "fetching the backup");
+        skipped_backups = %reached.skipped.join(","), "fetching the backup");
     let verify = |checked: Result<VerifiedSnapshot, SnapshotError>| {
         let failed = match checked {
             Ok(checked) if checked.sha256 == backup.sha256 => return Ok(()),

@@ -206,9 +206,10 @@ impl fmt::Display for LatestStateIncomplete {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". If the store is still being replicated, wait for the file. To accept the loss \
-                 of all writes after revision {last}, set `to: {last}` in spec.bootstrap.restore \
-                 (for an in-place restore, replace `@latest` with `@{last}` in the annotation)"
+                ". If the store is still being replicated, wait for the file. Otherwise the file \
+                 is lost. To accept the loss of all writes after revision {last}, set `to: {last}` \
+                 in spec.bootstrap.restore (for an in-place restore, replace `@latest` with \
+                 `@{last}` in the restore annotation)"
             ),
             None => f.write_str(
                 ". If the store is still being replicated, wait for the file. \

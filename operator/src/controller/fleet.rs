@@ -112,6 +112,7 @@ impl ReconcileRound<'_> {
     }
 
     /// Records the restarted member. If the restart was blocked, as by a PDB or a webhook, frees the slot just taken.
+    /// The slot is kept while the member is leaving the client Service.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
         let is_draining =

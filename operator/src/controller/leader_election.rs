@@ -65,7 +65,7 @@ const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     request: Duration::from_secs(5),
 };
 
-/// Lease request latency above which [`SLOW_API_TIMINGS`] apply. The defaults return below a quarter of this latency.
+/// [`SLOW_API_TIMINGS`] apply once a Lease request takes this long, until one takes less than a quarter as long.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(500);

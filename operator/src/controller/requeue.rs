@@ -25,7 +25,7 @@ const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
-/// Minimum requeue delay before a scheduled backup. Avoids a busy loop if the timer fires just before the start time.
+/// Minimum requeue delay before a scheduled backup. Avoids a busy loop if the wall clock lags behind the timer.
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
 /// The maximum requeue delay while no member responds. Each attempt occupies a reconcile slot for seconds.

@@ -45,9 +45,9 @@ pub enum DeferReason {
     VolumeNotGrown(String),
     /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "the operator cannot tell whether the volume is lost, because its node or zone may come \
-         back. If you know that the volume is permanently lost, run `kubectl delete pvc {claim}` \
-         and `kubectl delete pod {pod}`"
+        "no node can mount the volume, but its node or zone may come back. If you know that the \
+         volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \
+         {pod}` to replace the member"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.

@@ -96,8 +96,8 @@ impl ConnectionPool {
     }
 
     /// Returns the TLS clients to try for an external member at `host`, each with whether it is from the join Secret.
-    /// The cluster's own clients come last. They suit a manually added member with a certificate from this cluster's
-    /// CA.
+    /// The cluster's own clients come last. They suit a manually added member with a copy of this cluster's
+    /// certificate, or with its own certificate from this cluster's CA.
     pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
         let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
         let joined = for_host(&self.external.tls).map(|it| (it, true));

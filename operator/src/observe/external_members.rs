@@ -36,7 +36,7 @@ pub struct ExternalMembers {
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
-    /// Client URLs of running members at which the operator's login failed. Every login fails without quorum.
+    /// Client URLs of running members at which the operator could not log in. Every login fails without quorum.
     pub locked: BTreeSet<String>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,

@@ -240,8 +240,8 @@ pub struct PodView {
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
-    /// The label `etcd.etcd.io/serving`, which is `false` while the pod is out of the client Service. `None` on old
-    /// pods.
+    /// The label `etcd.etcd.io/serving`, which is `false` while the pod is out of the client Service. `None` on pods
+    /// from earlier operator releases.
     pub serving_label: Option<bool>,
 }
 

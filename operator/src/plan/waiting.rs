@@ -454,8 +454,9 @@ impl Waiting {
                 Fault,
                 message!(
                     "cannot scale to 0: only {others} external voters would replace the {ours} \
-                     managed members. To hand the cluster over, add external voters (if another \
-                     EtcdCluster runs them, see its status). To stop the cluster, first set \
+                     managed members. To hand the cluster over, add external voters. If another \
+                     EtcdCluster runs them, you can instead remove the managed members as its \
+                     status describes. To stop the cluster, first set \
                      spec.size back to {ours} and remove the external members"
                 ),
             ),

@@ -451,8 +451,8 @@ fn is_corrupt_member_unknown(observed: &Observed) -> bool {
 const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. It is \
      not known yet which copy is correct, so do not delete any member. Once all members respond, \
      the operator replaces any that differs from the majority. If no majority agrees, restore an \
-     earlier backup (see `kubectl get etcdbackups`) with the annotation etcd.etcd.io/restore. \
-     Alternatively, save each member's data with `etcdctl snapshot save` and allow writes again \
+     earlier backup (see `kubectl get etcdbackups`) with the annotation etcd.etcd.io/restore, or \
+     save each member's data with `etcdctl snapshot save` and allow writes again \
      with `etcdctl alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is

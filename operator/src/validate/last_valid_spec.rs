@@ -175,8 +175,9 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
-/// Returns a copy of an invalid `cluster` for taking backups when no last valid spec is recorded. Resets an invalid pod
-/// template. Adds the validation errors to `spec.refused`, which keeps backup pods from using an invalid store.
+/// Returns a copy of an invalid `cluster` for taking backups when no last valid spec is recorded. Backups must stay
+/// possible if the StatefulSet, which holds that record, is lost. Resets an invalid pod template. Adds the validation
+/// errors to `spec.refused`, which keeps backup pods from using an invalid store.
 fn without_rejected_settings(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
     for error in newer_validation_errors(&cluster.spec) {

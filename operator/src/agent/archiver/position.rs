@@ -24,7 +24,8 @@ pub(super) struct ResumePosition {
     pub(super) until: Timestamp,
     /// The writes of revision `last`, or empty if unknown. Used to check that the cluster still matches the log.
     pub(super) writes: RevisionWrites,
-    /// A hash of revision `last`. Used instead of `writes` for an encrypted log, which the archiver cannot read.
+    /// A hash of revision `last`, taken from the log file's name. Used instead of `writes` for an encrypted log, which
+    /// the archiver cannot read.
     pub(super) fingerprint: Option<RevisionFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,

@@ -137,7 +137,8 @@ impl CertificateReconciler<'_> {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged. The operator does not recreate it, because new \
                  peer certificates would not work with the external members. Restore the Secret, \
-                 or point spec.bootstrap.join.secretRef at a Secret that includes peer-ca.crt",
+                 or recreate the original join Secret, including peer-ca.crt, and point \
+                 spec.bootstrap.join.secretRef at it",
                 self.desired.identity.tls_secret_name()
             )));
         }

@@ -48,11 +48,14 @@ impl Executor<'_> {
             )
         });
         let found = found.ok()?;
+        let (result, detail) = match &found {
+            DrillHashComparison::Same => ("same", None),
+            DrillHashComparison::Differs(how) => ("different", Some(how.as_str())),
+            DrillHashComparison::Unknown(why) => ("unknown", Some(why.as_str())),
+        };
         info!(
             cluster,
-            backup,
-            result = ?found,
-            "compared the data of the drill (restore test) with the backup"
+            backup, result, detail, "compared the data of the drill (restore test) with the backup"
         );
         let result = match found {
             DrillHashComparison::Same => Ok(None),

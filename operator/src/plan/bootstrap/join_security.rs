@@ -17,8 +17,8 @@ pub(super) fn client_access_problem(
     let why = if host.authenticates && !host.access.is_root {
         "authentication is enabled in that cluster, and the operator has no credentials with the \
          root role. Set spec.bootstrap.join.secretRef to a Secret with either the username and \
-         password or the client certificate of a root user. Alternatively, run `etcdctl auth \
-         disable`"
+         password or the client certificate of a user with that role. Alternatively, run \
+         `etcdctl auth disable`"
     } else if host.authenticates && !has_certificates {
         "authentication is enabled in that cluster, so the operator needs a client certificate to \
          log in to the new members: set spec.tls.clientCertificates to true"

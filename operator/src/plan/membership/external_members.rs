@@ -162,8 +162,8 @@ pub(in crate::plan) fn partition_advice(
     let command = approval.kubectl_command(identity);
     let message = format!(
         "the external members ({names}) may be serving without this operator's members. Restore \
-         the network connection between the two groups. If you are certain that the external \
-         members will never start again, confirm their permanent loss: {command}"
+         the network connection between the two groups. Only if you are certain that the \
+         external members will never start again, confirm their permanent loss: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

@@ -138,8 +138,9 @@ impl JoinCredentials {
         }
     }
 
-    /// Returns these credentials, updated after the user edited the join Secret. No CA is removed, because members or
-    /// clients may depend on it. Once the external members have left, no CA is added either.
+    /// Returns these credentials, updated after the user edited the join Secret. No client or peer CA is removed,
+    /// because members or clients may depend on it. None is added if there are no peer CAs, as is the case without peer
+    /// TLS or after the external members have left.
     pub(crate) fn updated_from(&self, edited: Self) -> Self {
         let mut cas = self.cas.clone();
         if !cas.peers.is_empty() {
