@@ -37,7 +37,7 @@ pub enum ReconcileFailed {
     #[error("failed to reconcile the cluster's users")]
     User(#[source] kube::Error),
     /// The named object was changed concurrently, by another operator or by garbage collection.
-    #[error("failed to write {0}: it was modified concurrently")]
+    #[error("failed to write {0}: the object or its EtcdCluster was modified concurrently")]
     ChangedMeanwhile(String),
     #[error("failed to write the status")]
     Status(#[source] kube::Error),

@@ -37,7 +37,7 @@ pub(crate) use write::{delete_by_uid, force_delete, write_status};
 
 pub use crate::compat::execute::*;
 use crate::{
-    api::{DesiredStateVersion, EtcdCluster},
+    api::EtcdCluster,
     backend::Backend,
     etcd::Member,
     etcd::MemberClient,
@@ -228,10 +228,7 @@ impl Executor<'_> {
     /// Fetches the EtcdCluster, and returns whether it still exists with the spec that this reconcile started from.
     async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
-        live.iter().for_each(|live| self.memory.record_live_cluster(live));
-        let version = DesiredStateVersion::from_cluster;
-        let is_same_shard = |live: &EtcdCluster| live.shard_lease() == self.cluster.shard_lease();
-        Ok(live.is_some_and(|live| version(&live) == version(self.cluster) && is_same_shard(&live)))
+        Ok(live.is_some_and(|live| self.memory.confirm_cached_spec(self.cluster, &live)))
     }
 
     /// Connects to a voter that can perform `action`, preferring the leader, which saves forwarding the request. For a

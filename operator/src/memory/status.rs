@@ -117,6 +117,13 @@ impl ReconcileMemory {
         self.read_recent_cluster_response(cluster, |it| it.spec == spec) == Some(true)
     }
 
+    /// Records `live`, which the API server has just returned. Returns whether `cached` has the same spec and shard.
+    pub(crate) fn confirm_cached_spec(&self, cached: &EtcdCluster, live: &EtcdCluster) -> bool {
+        self.record_live_cluster(live);
+        let version = DesiredStateVersion::from_cluster;
+        version(live) == version(cached) && live.shard_lease() == cached.shard_lease()
+    }
+
     fn read_recent_cluster_response<T>(
         &self,
         cluster: &EtcdCluster,

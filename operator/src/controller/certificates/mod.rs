@@ -125,6 +125,7 @@ async fn reconcile_certs_unless_cached(
         return Ok(known);
     }
     let reconciler = CertificateReconciler {
+        cluster,
         context,
         desired,
         users,
@@ -222,6 +223,7 @@ struct ExternalCertificateState {
 }
 
 struct CertificateReconciler<'a> {
+    cluster: &'a EtcdCluster,
     context: &'a ReconcileContext,
     desired: &'a Desired,
     /// The EtcdUsers, each of which gets its own client certificate.

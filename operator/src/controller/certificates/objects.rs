@@ -1,7 +1,7 @@
 //! Reads and writes the Kubernetes objects that hold certificates.
 //!
 //! Invariants: objects that the operator does not own are never used or modified. Every update has the observed UID and
-//! `resourceVersion` as preconditions.
+//! `resourceVersion` as preconditions. Nothing is written for an outdated spec.
 
 use std::borrow::Cow;
 
@@ -69,8 +69,11 @@ impl CertificateReconciler<'_> {
         seen: Option<&K>,
         rendered: Value,
     ) -> Result<(), CertificateError> {
+        let object = format!("{} {}", K::kind(&()), rendered["metadata"]["name"]);
+        if !self.is_spec_current().await? {
+            return Err(CertificateError::Changed(object));
+        }
         let Some(seen) = seen else {
-            let object = format!("{} {}", K::kind(&()), rendered["metadata"]["name"]);
             let is_created = create_from_json::<K>(&self.namespaced_api(), rendered).await?;
             return if is_created { Ok(()) } else { Err(CertificateError::Changed(object)) };
         };
@@ -81,6 +84,18 @@ impl CertificateReconciler<'_> {
         let name = seen.name_any();
         objects.patch(&name, &params, &Patch::Merge(change)).await?;
         Ok(())
+    }
+
+    /// Whether the API server confirms the cached EtcdCluster. A stale cache may hide a pause, or still show trust in a CA
+    /// that the user has withdrawn.
+    async fn is_spec_current(&self) -> kube::Result<bool> {
+        let memory = &self.context.memory;
+        if memory.is_cached_spec_current(self.cluster) {
+            return Ok(true);
+        }
+        let live =
+            self.namespaced_api::<EtcdCluster>().get_opt(&self.desired.identity.name).await?;
+        Ok(live.is_some_and(|live| memory.confirm_cached_spec(self.cluster, &live)))
     }
 
     /// Writes a Secret if its data differs, and returns whether it did.
