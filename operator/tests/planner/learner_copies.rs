@@ -147,3 +147,21 @@ fn learner_scaled_to_zero_is_reported_as_stopped() {
     let available = status.conditions.iter().find(|it| it.type_ == "Available");
     assert_eq!(available.expect("the condition").reason, "Stopped");
 }
+
+#[test]
+fn the_pvc_of_a_former_member_is_advised_when_no_member_has_data() {
+    let mut state = cluster_in_outage(&format!("{VOTERS_WITHOUT_DATA}\n demo-2 voter down"));
+    let Observed { status, claims, .. } = &mut state.1;
+    status.members.retain(|it| it.name != "demo-2");
+    status.members[0].version = Some("3.5.21".to_owned());
+    let cluster = status.cluster_id.clone().expect("a cluster ID");
+    let claim = claims.get_mut(&2).expect("a PVC");
+    claim.data_of = format!("{cluster}/12/{}/3.5.21", claim.uid).parse().ok();
+    let message = waiting_message(&state);
+    assert!(
+        message.contains("former member demo-2") && message.ends_with(RESTORE_FROM_LEARNER),
+        "{message}"
+    );
+    state.1.claims.get_mut(&2).expect("a PVC").terminating = true;
+    assert!(!waiting_message(&state).contains("former member"));
+}

@@ -231,21 +231,46 @@ fn learner_restore_advice(
     observed: &Observed,
     learner: &LearnerDataCopy,
 ) -> String {
-    let identity @ ClusterIdentity { name, namespace, .. } = &desired.identity;
+    let identity = &desired.identity;
     let revision = learner.revision.map_or("unknown".to_owned(), |it| it.to_string());
     let member = identity.member_name(learner.ordinal);
     let copy = format!("the learner {member} has a copy of the data (revision {revision})");
     if observed.claims.get(&learner.ordinal).is_some_and(|claim| claim.terminating) {
         return format!("{copy}, but {SAVE_DATA_FIRST_HINT}");
     }
-    let (claim, directory) = (identity.pvc_name(learner.ordinal), data_dir(learner.id));
+    let steps = database_restore_steps(identity, learner.ordinal, learner.id);
+    format!(
+        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought back, {steps}"
+    )
+}
+
+/// Returns the steps that restore the database file of member `id` from the PVC with this ordinal.
+fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> String {
+    let ClusterIdentity { name, namespace, .. } = identity;
+    let (claim, directory) = (identity.pvc_name(ordinal), data_dir(id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
     format!(
-        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be \
-         brought back, run `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`. Then \
-         restore the copy into an EtcdCluster with another name, using `bootstrap: {{restore: \
-         {{store: {{volume: {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
+        "run `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`. Then restore the copy \
+         into an EtcdCluster with another name, using `bootstrap: {{restore: {{store: {{volume: \
+         {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
     )
+}
+
+/// Points to the PVC of a former member, such as one that a quorum recovery dropped. It may hold the last copy of the data.
+fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
+    observed.claims.iter().find_map(|(ordinal, claim)| {
+        let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
+        let id = u64::from_str_radix(&data.member, 16).ok()?;
+        let is_former = observed.status.cluster_id.as_ref() == Some(&data.cluster)
+            && observed.member_status_by_id(id).is_none();
+        is_former.then(|| {
+            format!(
+                ". The PVC of the former member {} may hold an older copy of the data. To use that copy instead, {}",
+                identity.member_name(*ordinal),
+                database_restore_steps(identity, *ordinal, id)
+            )
+        })
+    })
 }
 
 fn advice_without_survivor(
@@ -269,7 +294,10 @@ fn advice_without_survivor(
     let message = match learner {
         None => format!(
             "no member with data answers. Bring back a member's node or volume, or {from_store}{}",
-            if has_never_served(observed) { NEVER_SERVED_HINT } else { "" }
+            match has_never_served(observed) {
+                true => NEVER_SERVED_HINT.to_owned(),
+                false => former_member_hint(&desired.identity, observed).unwrap_or_default(),
+            }
         ),
         Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {

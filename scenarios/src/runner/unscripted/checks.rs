@@ -191,8 +191,8 @@ impl ScenarioRun<'_> {
 
     /// Returns why the data cannot be recovered from the members' volumes, or `None` if it can. The reasons are:
     /// - No volume has data.
-    /// - Only learners have data, and the status recommends restoring a learner's database file. The simulator cannot
-    ///   perform such a restore.
+    /// - Only learners or former members have data, and the status recommends restoring the database file of one of
+    ///   them. The simulator cannot perform such a restore.
     fn why_unrecoverable(
         &self,
         observed: &Observation,
@@ -204,18 +204,18 @@ impl ScenarioRun<'_> {
             return Some("no volume or backup holds the cluster's data".to_owned());
         }
         let recorded = || self.oracles.object["status"]["members"].as_array().into_iter().flatten();
-        let only_learners = copies.iter().all(|pod| match &pod.member {
+        let has_no_voter = copies.iter().all(|pod| match &pod.member {
             Some(member) => member.learner,
-            None => recorded().any(|it| it["name"] == pod.name.as_str() && it["learner"] == true),
+            None => recorded().all(|it| it["name"] != pod.name.as_str() || it["learner"] == true),
         });
         let named = copies.iter().find(|pod| {
             let mut members = self.user.members_with_data(pod).into_iter();
-            only_learners
+            has_no_voter
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
             "only learners still have data. The status recommends restoring the database file of \
-             learner {}, but the simulator does not support such a restore",
+             the volume of {}, but the simulator does not support such a restore",
             named.name
         ))
     }
