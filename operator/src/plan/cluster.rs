@@ -125,6 +125,10 @@ impl<'a> Cluster<'a> {
         self.observed.pods.get(&ordinal).and_then(|pod| pod.trouble.clone())
     }
 
+    pub(super) fn is_terminating(&self, ordinal: u32) -> bool {
+        self.observed.pods.get(&ordinal).is_some_and(|pod| pod.terminating)
+    }
+
     fn has_lost_readiness(&self, ordinal: u32) -> bool {
         self.observed.pods.get(&ordinal).is_some_and(|pod| pod.withdrawn.is_some())
     }
@@ -134,6 +138,9 @@ impl<'a> Cluster<'a> {
         match (self.observed.report_by_id(id), found) {
             (Some(_), _) if self.observed.corruption.is_member_corrupt(id) => {
                 "its data differs from that of the other members".to_owned()
+            }
+            (Some(_), Some((ordinal, _))) if self.is_terminating(*ordinal) => {
+                "its pod is terminating".to_owned()
             }
             (Some(_), Some((ordinal, _))) if self.has_lost_readiness(*ordinal) => {
                 "it responds, but fails linearizable reads".to_owned()

@@ -59,3 +59,12 @@ fn leadership_moves_to_a_member_that_stays() {
     let planned = print(&plan(&desired, &observed, NOW));
     assert!(planned.ends_with("move leadership from member 2 to member 0"), "{planned}");
 }
+
+#[test]
+fn a_member_in_its_pre_stop_hook_is_reported_as_terminating() {
+    let (desired, mut observed) =
+        serving("want 3 on 3.5.21\n demo-0 leader\n demo-1 voter\n demo-2 voter");
+    observed.pods.get_mut(&2).expect("a pod").terminating = true;
+    let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
+    assert!(message.contains("its pod is terminating"), "{message}");
+}

@@ -70,7 +70,7 @@ fn promote_learner_if_ready(
         return remove_learner(ordinal, member, RemovalReason::LearnerMisled);
     }
     // A learner still answers during its `preStop` hook, but would be a voter that is down.
-    let is_stopping = cluster.observed.pods.get(&ordinal).is_some_and(|pod| pod.terminating);
+    let is_stopping = cluster.is_terminating(ordinal);
     let report = match cluster.observed.report_by_id(member.id) {
         Some(report) if member.has_started() && !is_stopping => report,
         _ => return promote_unresponsive_learner(cluster, ordinal, member),
