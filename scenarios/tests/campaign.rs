@@ -389,3 +389,19 @@ fn the_jobs_fit_on_a_node_with_four_cpus() {
     let total: u64 = objects.iter().filter(|it| it["kind"] == "Job").map(millicores).sum();
     assert!((1..=3_500).contains(&total), "{total}m leaves no room for system pods");
 }
+
+#[test]
+fn the_time_limit_skips_no_saved_failure() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::create_dir(folder.path().join("found")).expect("made");
+    let scenario =
+        "cluster demo: size 1, version 3.5.21\nstep \"a\"\n  create the cluster\n  wait 5s\n";
+    for seed in 1..=4 {
+        fs::write(folder.path().join(format!("found/fuzz-{seed}.scenario")), scenario)
+            .expect("written");
+    }
+    let output =
+        spawn_campaign(folder.path(), &["--for", "1ms"]).wait_with_output().expect("it ends");
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(log.matches("passes now").count(), 4, "{log}");
+}

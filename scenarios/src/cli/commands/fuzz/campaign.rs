@@ -95,12 +95,8 @@ impl<'a> Campaign<'a> {
         WorkerPool { jobs, arguments: campaign_worker_args(self.options), limit }
     }
 
-    /// Returns this shard's tasks for the failures saved by earlier campaigns. They run before new seeds.
-    pub(super) fn saved_failure_tasks(&self) -> Vec<WorkerTask> {
-        self.options.shard.select_shard_items(self.saved_failures.regression_tasks())
-    }
-
-    /// Runs the campaign: records `first` (results of runs already done), then runs `tasks` until done or out of time.
+    /// Runs the campaign: records `first` (results of runs already done), reruns this shard's saved failures, and then
+    /// runs `tasks`. Only `tasks` are subject to the time limit, so that no regression test is skipped.
     pub(super) fn run(
         &mut self,
         first: Vec<TaskResult>,
@@ -111,7 +107,12 @@ impl<'a> Campaign<'a> {
         for result in first {
             continues &= self.record_task_result(result)?;
         }
-        let ran = if continues { self.run_tasks(tasks) } else { Ok(()) };
+        let saved = self.options.shard.select_shard_items(self.saved_failures.regression_tasks());
+        let mut ran = if continues { self.run_tasks(saved.into_iter(), None) } else { Ok(false) };
+        if matches!(ran, Ok(true)) {
+            self.began = real_monotonic_time();
+            ran = self.run_tasks(tasks, self.options.lasting.map(|it| self.began + it.duration()));
+        }
         self.took = Some(real_monotonic_time() - self.began);
         self.progress.clear();
         ran?;
@@ -127,12 +128,13 @@ impl<'a> Campaign<'a> {
         self.save_shard_result()
     }
 
+    /// Runs `tasks`, at most until the monotonic time `until`. Returns whether the campaign should continue.
     fn run_tasks(
         &mut self,
         tasks: impl Iterator<Item = WorkerTask> + Send,
-    ) -> Result<(), CommandError> {
-        let (options, pool) = (self.options, self.worker_pool());
-        let until = options.lasting.map(|span| self.began + span.duration());
+        until: Option<Duration>,
+    ) -> Result<bool, CommandError> {
+        let pool = self.worker_pool();
         let is_over = || {
             let is_late = until.is_some_and(|until| real_monotonic_time() >= until);
             is_late || stop_signal::received_stop_signal().is_some()
@@ -146,7 +148,7 @@ impl<'a> Campaign<'a> {
             matches!(handled, Ok(true))
         });
         ran.map_err(worker_spawn_error)?;
-        handled.map(drop)
+        handled
     }
 
     /// Records one run's result and returns whether the campaign should continue.

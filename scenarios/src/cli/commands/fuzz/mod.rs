@@ -48,9 +48,7 @@ pub(super) fn run_campaign(
     let mut campaign = Campaign::new(options, role)?;
     eprintln!("{}", crate::cli::output::campaign::campaign_name(options));
     let fixed = campaign.rerun_known_failures()?;
-    let saved = campaign.saved_failure_tasks();
-    campaign
-        .run(fixed, saved.into_iter().chain(shard_seeds(options).map(WorkerTask::from_seed)))?;
+    campaign.run(fixed, shard_seeds(options).map(WorkerTask::from_seed))?;
     campaign.shrink_failures()?;
     campaign.finish()
 }
