@@ -57,11 +57,42 @@ impl EpisodeGenerator for GeneratedEpisodes {
             } else {
                 generator.random_change_step(number)
             };
-            if generator.desired_size() > 0 {
-                step.instructions.push(Instruction::Expect(Expectation::WritesReadable));
+            // A cluster that stayed at size 0 would test nothing until the next episode.
+            while generator.desired_size() == 0 {
+                step.instructions.extend(generator.random_change_step(number).instructions);
             }
+            step.instructions.push(Instruction::Expect(Expectation::WritesReadable));
             generator.redraw_fault_kinds(&kinds);
             step
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{Action, actions::cluster::SCALE, parse};
+
+    #[test]
+    fn no_episode_leaves_the_cluster_at_size_zero() {
+        let text = "cluster demo: size 3, version 3.5.21\nstep \"a\"\n  wait 1s\n";
+        let cluster = parse(text).expect("a scenario").cluster;
+        let (kinds, upgrades) = (Fault::one_of_each_kind(), Vec::new());
+        let episodes = GeneratedEpisodes {
+            seed: 1,
+            kinds,
+            volumes_grow: true,
+            upgrades,
+            fills_up: false,
+            goes_back: false,
+        };
+        let size = |line: &Instruction| match line {
+            Instruction::Do(Action::User(it)) if it.is_kind(&SCALE) => Some(it.number()),
+            _ => None,
+        };
+        let sizes = |step: Step| step.instructions.iter().filter_map(size).collect();
+        let sizes: Vec<Vec<u32>> = episodes.of(&cluster).take(200).map(sizes).collect();
+        assert!(sizes.iter().any(|it| it.contains(&0)));
+        assert!(sizes.iter().all(|it| it.last() != Some(&0)));
     }
 }
