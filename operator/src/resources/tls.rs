@@ -346,7 +346,11 @@ pub(crate) fn contains_active_cas(bundle: &ConfigMap, active: &ActiveCertificate
         let text = bundle.data.as_ref().and_then(|data| data.get(key));
         text.is_some_and(|text| cas.iter().any(|signer| text.contains(signer)))
     };
-    has(CA_BUNDLE_KEY, &active.accepted) && has(PEER_CA_BUNDLE_KEY, &active.peers_accepted)
+    // The CA of a joined cluster outlives the cluster's own CAs, but does not admit the operator.
+    let mut operator_cas = active.accepted.iter().filter(|ca| active.operator.is_signed_by(ca));
+    operator_cas.all(|ca| has(CA_BUNDLE_KEY, std::slice::from_ref(ca)))
+        && has(CA_BUNDLE_KEY, &active.accepted)
+        && has(PEER_CA_BUNDLE_KEY, &active.peers_accepted)
 }
 
 fn render_secret<const N: usize>(
