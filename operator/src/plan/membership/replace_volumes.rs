@@ -13,7 +13,7 @@ use super::{evacuate, shrink::DEAD_MEMBER_TIMEOUT, steps};
 use crate::{
     etcd::{Member, MemberStatusResponse},
     plan::{
-        Action, Cluster, RemovalReason, Waiting,
+        Action, Cluster, RemovalReason, Waiting, effective_spec,
         outcome::RuleOutcome,
         pods::{fence, maintenance, rollout},
         storage::outdated_volumes as volumes,
@@ -28,7 +28,7 @@ pub(in crate::plan) fn replace_outdated_volumes(
     if let Some(action) = remove_learner_on_old_storage_class(cluster) {
         return RuleOutcome::Act(action);
     }
-    if !is_replacement_needed(cluster) || cluster.gate.unhealthy_voters().next().is_some() {
+    if !is_replacement_needed(cluster, now) || cluster.gate.unhealthy_voters().next().is_some() {
         return RuleOutcome::Settled;
     }
     if maintenance::is_outside_maintenance_window(desired, now) {
@@ -70,7 +70,7 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
             && since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
     };
     u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
-        && is_replacement_needed(cluster)
+        && is_replacement_needed(cluster, now)
         && !maintenance::is_outside_maintenance_window(cluster.desired, now)
         && !cluster.voters().any(is_down_for_long)
 }
@@ -85,15 +85,28 @@ fn outdated_voters<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a 
 }
 
 /// Whether a voter's PVC must be replaced and nothing blocks that, such as an invalid spec or a `NOSPACE` alarm.
-fn is_replacement_needed(cluster: &Cluster<'_>) -> bool {
+fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
     outdated_voters(cluster).next().is_some()
         && desired.refused.is_none()
+        && !(volumes::is_claim_template_outdated(desired, observed)
+            && is_stateful_set_held(cluster, now))
         && cluster.others.is_empty()
         && volumes::database_size_if_too_large(desired, observed).is_none()
         && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         && fence::wait_while_fenced(cluster).is_none()
         && !evacuate::has_voter_on_deleted_pvc(cluster)
+}
+
+/// Whether something other than the maintenance window keeps the StatefulSet from being recreated. That may last, so the
+/// replacement must neither keep a spare member nor hide the reason from the status.
+fn is_stateful_set_held(cluster: &Cluster<'_>, now: Timestamp) -> bool {
+    let Cluster { desired, observed, .. } = *cluster;
+    let awaits_upgrade_backup = !maintenance::is_outside_maintenance_window(desired, now)
+        && effective_spec::keeps_current_pod_template(desired, observed, now);
+    awaits_upgrade_backup
+        || desired.version_refused.is_some()
+        || rollout::is_rendered_by_newer_operator(observed)
 }
 
 /// Removes a learner that waits for a volume of a StorageClass that the user no longer asks for.
@@ -114,14 +127,13 @@ pub(in crate::plan) fn update_claim_template(
     now: Timestamp,
 ) -> Option<Action> {
     let Cluster { desired, observed, .. } = *cluster;
-    let is_due = is_replacement_needed(cluster)
+    let is_due = is_replacement_needed(cluster, now)
         && !maintenance::is_outside_maintenance_window(desired, now)
         && volumes::is_claim_template_outdated(desired, observed);
     let set = observed.stateful_set.as_ref().filter(|set| !set.terminating)?;
     let is_safe = set.template.as_ref() == Some(&desired.template_hash)
         && desired.refused.is_none()
-        && desired.version_refused.is_none()
-        && !rollout::is_rendered_by_newer_operator(observed);
+        && !is_stateful_set_held(cluster, now);
     (is_safe && (is_due || volumes::is_storage_class_change_reverted(desired, observed)))
         .then(|| Action::RecreateStatefulSet { uid: set.uid.clone() })
 }
