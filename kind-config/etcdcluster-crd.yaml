@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "33"
+    etcd.etcd.io/crd-revision: "34"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -307,9 +307,10 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       secretRef:
                         description: |-
-                          Secret in the same namespace, if the running cluster has TLS or authentication. For the operator's access, it has
-                          `ca.crt`, `tls.crt` and `tls.key` of a client, or `username` and `password`, or both. If peers use TLS, it also
-                          has `peer-ca.crt` and, unless the old members trust this cluster's peer CA, `peer-ca.key`. Requires `spec.tls`. An object.
+                          Secret in the same namespace, needed if the running cluster uses TLS or authentication. Requires `spec.tls`. For
+                          the operator's access, provide a client's `ca.crt`, `tls.crt` and `tls.key`, or `username` and `password`, or
+                          both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit `peer-ca.key` if the old members trust
+                          this cluster's peer CA. An object.
                         nullable: true
                         properties:
                           name:
@@ -1711,7 +1712,7 @@ spec:
                         nullable: true
                         type: boolean
                       scheduled:
-                        description: Scheduled start time of the most recently started restore test (drill).
+                        description: Time at which the latest restore test (drill) that the operator started was due.
                         format: date-time
                         nullable: true
                         type: string
@@ -1731,7 +1732,7 @@ spec:
                     nullable: true
                     type: integer
                   scheduled:
-                    description: Scheduled start time of the most recently started scheduled backup.
+                    description: Time at which the latest scheduled backup that the operator started was due.
                     format: date-time
                     nullable: true
                     type: string
@@ -1813,20 +1814,20 @@ spec:
                 properties:
                   authentication:
                     description: |-
-                      Whether the joined cluster had etcd authentication enabled. The operator never disables it, and keeps the client
-                      certificates with which it logs in.
+                      Whether the joined cluster had etcd authentication enabled. If so, the operator never disables authentication,
+                      and keeps the client certificates that it needs to log in.
                     type: boolean
                   removalApprovedAt:
                     description: |-
-                      When the operator saw the approval to remove external members. The removal waits for a backup from after this
-                      time. Set only if `spec.backup` is.
+                      When the operator saw the approval to remove the external members. They are removed only after a backup newer
+                      than this time is complete. Absent if `spec.backup` is not set.
                     format: date-time
                     nullable: true
                     type: string
                   users:
                     description: |-
-                      etcd users that belonged to EtcdUsers of the joined cluster. The operator leaves each unchanged until this
-                      cluster has an EtcdUser with its name.
+                      etcd users that were managed through EtcdUser objects in the joined cluster. The operator does not change such a
+                      user until this cluster has an EtcdUser of the same name.
                     items:
                       type: string
                     type: array
@@ -1940,8 +1941,8 @@ spec:
                 type: integer
               pendingApprovals:
                 description: >-
-                  Annotations with which the user can approve what the operator is waiting to do.
-                  The recommended one is first.
+                  Annotations that the user can set to approve a pending action. The recommended
+                  annotation is listed first.
                 items:
                   description: >-
                     An annotation that the user can set to approve an action, such as a quorum
@@ -2070,8 +2071,8 @@ spec:
                 type: string
               settledRecoveries:
                 description: >-
-                  Value of `recoveries` when the operator last finished retaining the volumes of
-                  members dropped by a recovery.
+                  Number of quorum recoveries for which the operator has finished retaining the
+                  dropped members' volumes.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -2109,8 +2110,8 @@ spec:
                 type: object
               unusedApprovals:
                 description: >-
-                  Number of times that the user approved a quorum recovery that did not run,
-                  because the outage had already ended.
+                  Number of approved quorum recoveries that did not run, because the outage had
+                  already ended.
                 format: int64
                 minimum: 0.0
                 type: integer
