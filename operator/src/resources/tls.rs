@@ -340,7 +340,7 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificate
     })
 }
 
-/// Whether a CA bundle ConfigMap contains at least one active client CA and at least one active peer CA.
+/// Whether a CA bundle ConfigMap admits the operator, and contains an active client CA and an active peer CA.
 pub(crate) fn contains_active_cas(bundle: &ConfigMap, active: &ActiveCertificates) -> bool {
     let has = |key: &str, cas: &[String]| {
         let text = bundle.data.as_ref().and_then(|data| data.get(key));
