@@ -146,7 +146,7 @@ fn ci_skips_no_saved_failure_file() {
     run_with_scenario_file(folder.path(), "ci a.scenario --for 1ms");
     let summary = read_file(folder.path(), "report/summary.md");
     assert!(
-        summary.starts_with("### 1 of 2 scenarios") && summary.contains("renamed"),
+        summary.starts_with("### 1 of 2 scenario files") && summary.contains("renamed"),
         "{summary}"
     );
     fs::write(found.join("fuzz-3.scenario"), "<<<<<<< HEAD\n").expect("written");

@@ -27,7 +27,7 @@ pub enum BackupError {
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "an earlier cluster of the same name already stored backup {0}. To back up \
+        "the backup name is taken: an earlier cluster of the same name already stored backup {0}. To back up \
          the current data, choose another name for the EtcdBackup. To restore the stored backup, \
          create a new cluster whose spec.bootstrap.restore refers to it"
     )]

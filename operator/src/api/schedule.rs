@@ -120,8 +120,8 @@ mod tests {
     #[test]
     fn cron_error_names_the_invalid_field() {
         for (text, expected) in [
-            ("61 * * * *", "minute field, \"61\" (its range is 0-59)"),
-            ("0 25 * * MON", "hour field, \"25\""),
+            ("61 * * * *", "minute field \"61\" (allowed: 0-59)"),
+            ("0 25 * * MON", "hour field \"25\""),
             ("0 2 * * someday", "day of week field"),
             ("0 0 3 * * *", "write five fields"),
             ("", "write five fields"),

@@ -153,8 +153,8 @@ impl Executor<'_> {
         })
     }
 
-    /// Checks the action's preconditions, then takes the member to be stopped out of the client Service. Once the
-    /// member is out, the second step sends no request, so the preconditions are the last read before the action.
+    /// Checks the action's preconditions, then takes the member to be stopped out of the client Service. That takes
+    /// several rounds, each of which checks again. In the last one, no request follows the check.
     async fn prepare_action(
         &self,
         action: &Action,

@@ -376,8 +376,8 @@ fn skipped_check_notes(
 /// Formats the status that the operator last wrote, for use when no member is reachable.
 fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
     let mut notes = vec![format!(
-        "last status written by the operator: phase {:?}, {} of {} members are healthy voters",
-        status.phase, status.ready_replicas, status.replicas
+        "last status written by the operator: phase {:?}, {} healthy voters",
+        status.phase, status.ready_replicas
     )];
     notes.extend(status.conditions.iter().map(|it| {
         format!(

@@ -81,7 +81,7 @@ pub struct JoinTargetMember {
     pub serves_metrics: bool,
 }
 
-/// Suffix of the `remove-members` annotation that skips the backup before external members are removed.
+/// If the value of the `remove-members` annotation ends with this, external members are removed without a backup.
 pub(crate) const WITHOUT_BACKUP_SUFFIX: &str = "/anyway";
 
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.

@@ -361,7 +361,10 @@ fn degraded_condition(
         if let Some(why) = desired.refused.clone().filter(|_| !desired.deleting) {
             return condition_from_waiting(DEGRADED, true, &Waiting::SpecRefused { why });
         }
-        let message = "the cluster is scaled to 0 or being deleted";
+        let message = match desired.deleting {
+            true => "the cluster is being deleted, so no member is expected to run",
+            false => "the cluster is scaled to 0, so no member is expected to run",
+        };
         return new_condition(DEGRADED, false, "UpToDate", message);
     }
     if let Some(waiting @ Waiting::Restoring { fault, .. }) = &plan.waiting {

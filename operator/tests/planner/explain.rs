@@ -59,7 +59,7 @@ fn what_cannot_be_reached_is_unknown_and_the_status_speaks() {
         "membership  unknown",
         "quorum      unknown",
         "no member could be reached from here",
-        "last status written by the operator: Creating, 2 healthy voters",
+        "last status written by the operator: phase Creating, 2 healthy voters",
     ] {
         assert!(text.contains(line), "{line} in\n{text}");
     }

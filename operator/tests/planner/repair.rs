@@ -169,7 +169,7 @@ fn a_name_in_an_alarm_is_never_believed() {
     for (version, corruption, expected) in [
         ("3.5.6", Corruption::Unclear, "nothing to do"),
         ("3.5.6", Corruption::Of([0x12].into()), "remove member 2 to replace it"),
-        ("3.5.6", Corruption::Nobody, "disarm the CORRUPT alarm of 11"),
+        ("3.5.6", Corruption::Nobody, "disarm the CORRUPT alarm of member 11"),
         ("3.6.17", Corruption::NotAsked, "nothing to do"),
         ("3.6.17", Corruption::Of([0x12].into()), "remove member 2 to replace it"),
     ] {

@@ -1,6 +1,6 @@
 //! Restores a backup onto the first member's volume, by managing the restore pod and its PVC.
 //!
-//! Invariants: a volume is never overwritten because a stale cache shows a running cluster as new. Two checks ensure
+//! Invariants: even if a stale cache shows a running cluster as new, its volume is not overwritten. Two checks ensure
 //! this before the restore pod is created. First, the cluster ID on the API server must match the observed one. Second,
 //! an existing PVC is patched with its observed `resourceVersion` as a precondition.
 

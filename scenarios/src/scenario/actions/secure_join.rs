@@ -78,7 +78,7 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
 
 static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
     words: "stop trusting the external cluster's CA",
-    meaning: "clients switch to the cluster's own certificate, and the user sets \
+    meaning: "clients switch to the EtcdCluster's client certificate, and the user sets \
          `spec.tls.trustJoinedCAForClients` to false",
     tell: |state, _| {
         state.require_cluster()?;

@@ -46,8 +46,8 @@ const STACK_BYTES: usize = 8 << 20;
 ///
 /// A *write* is a request that changes an object other than an Event or a Lease. The comparison ignores those two
 /// kinds, and values that the cluster assigns: UIDs, resource versions, generations, managed fields, timestamps,
-/// generated name suffixes, IP addresses, node ports, container IDs and the node of a pod. It does compare after
-/// which step each object was created, so that recreating an older object is a difference.
+/// generated name suffixes, IP addresses, node ports, container IDs and the node of a pod. Deleting and
+/// recreating an object from an earlier step of the test does count as a difference.
 #[must_use = "call `run`"]
 pub struct RestartCheck<'a> {
     setup: Box<dyn Step + 'a>,
