@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use simulator::serve::{PlaygroundOptions, playground};
+use simulator::{
+    determinism::prepare_process,
+    serve::{PlaygroundOptions, playground},
+};
 use tokio::{runtime::Builder, sync::oneshot, time::sleep};
 
 use crate::Outcome;
@@ -24,6 +27,8 @@ pub struct Playground {
 impl Playground {
     /// Returns once the playground has written `kubeconfig`.
     pub async fn start(kubeconfig: &Path) -> Outcome<Self> {
+        // The playground uses `ahash`, which the simulations in this process need to seed first.
+        prepare_process().expect("ahash is still unused");
         let options = PlaygroundOptions {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             kubeconfig: kubeconfig.to_owned(),
