@@ -20,7 +20,8 @@ pub struct FuzzArgs {
     /// The number of seeds to run, starting at --seed. Defaults to 100, or to no limit with --for.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: Option<u64>,
-    /// Stop after this wall-clock time, abandoning the seeds that are still running.
+    /// Stop after this wall-clock time, abandoning the seeds that are still running. Saved failures run first, and do
+    /// not count towards it.
     #[arg(long = "for", value_name = "DURATION")]
     pub lasting: Option<Span>,
     /// The number of parallel worker processes.
