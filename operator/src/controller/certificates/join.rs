@@ -10,7 +10,7 @@ use crate::{
     api::{EtcdCluster, PeerConnections},
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
-    tls::{ActiveCertificates, DesiredCertificates, JoinCredentials, JoinedCas},
+    tls::{ActiveCertificates, CertificatesState, DesiredCertificates, JoinCredentials, JoinedCas},
 };
 
 pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set \
@@ -58,18 +58,53 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
-    /// Whether the peer CA's rotation must wait until the external members are removed. The operator cannot make
-    /// external members trust a new CA, so switching the peer certificates to that CA could cost the cluster quorum.
-    pub(super) fn must_postpone_ca_rotation(
-        &self,
-        active: &ActiveCertificates,
-        target: &DesiredCertificates<'_>,
-    ) -> bool {
+    /// Whether external members accept this cluster's members only because the user made them trust its peer CA.
+    fn do_externals_need_own_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
             && self.has_peer_tls
             && target.joined.is_none_or(|it| it.peer_signer.is_none())
+    }
+
+    /// Whether the rotation would switch the peer certificates to a CA that the external members may not trust.
+    fn must_postpone_ca_rotation(
+        &self,
+        active: &ActiveCertificates,
+        target: &DesiredCertificates<'_>,
+    ) -> bool {
+        self.do_externals_need_own_ca(target)
             && !active.peer.is_signed_by(&target.signers.peers.current.certificate)
+    }
+
+    /// Returns `target` without the rotation steps that could disconnect external members, and so cost quorum.
+    pub(super) fn limit_rotation<'t>(
+        &self,
+        active: &ActiveCertificates,
+        target: &DesiredCertificates<'t>,
+    ) -> DesiredCertificates<'t> {
+        if !self.must_postpone_ca_rotation(active, target) {
+            return *target;
+        }
+        // External members that were added to this cluster have server certificates from its old CA.
+        let members_show = target.members_show && self.is_guest;
+        DesiredCertificates { members_know: false, members_show, ..*target }
+    }
+
+    /// Leaves it to the user to restart members with lost CAs, if the external members would reject them afterwards.
+    pub(super) fn withhold_lost_ca_restarts(
+        &self,
+        state: &mut CertificatesState,
+        target: &DesiredCertificates<'_>,
+        ca_secret: &str,
+    ) {
+        if self.do_externals_need_own_ca(target) && !state.useless.is_empty() {
+            state.useless.clear();
+            state.trouble = Some(format!(
+                "the cluster's CAs were lost, and the external members may not trust the new peer \
+                 CA. Add peer.crt of Secret {ca_secret} to their --peer-trusted-ca-file and restart \
+                 them. Then delete this cluster's member pods one at a time"
+            ));
+        }
     }
 
     /// Returns the CAs in `credentials` that members should use.
@@ -81,17 +116,19 @@ impl<'a> JoinSettings<'a> {
         cas
     }
 
-    /// Returns a warning about a postponed CA rotation, or about trusting the joined cluster's client CA.
+    /// Returns the warnings about a postponed CA rotation and about trusting the joined cluster's client CA.
     pub(super) fn advice(
         &self,
         credentials: &JoinCredentials,
         active: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
     ) -> Option<String> {
-        match self.must_postpone_ca_rotation(active, target) {
-            true => Some(ROTATION_POSTPONED_MESSAGE.to_owned()),
-            false => self.client_ca_advice(credentials),
-        }
+        let is_postponed = self.must_postpone_ca_rotation(active, target);
+        let postponed = is_postponed.then(|| ROTATION_POSTPONED_MESSAGE.to_owned());
+        postponed
+            .into_iter()
+            .chain(self.client_ca_advice(credentials))
+            .reduce(|a, b| format!("{a}; {b}"))
     }
 
     /// Returns a warning if members trust the joined cluster's client CA and `trustJoinedCAForClients` is unset.
