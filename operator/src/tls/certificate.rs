@@ -198,6 +198,9 @@ pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, T
     inspect_leaf(certificate, collect_alt_names)
 }
 
+/// Tenants can edit both a chain and the CAs that it is checked against, so without a limit the work would be quadratic.
+const MAX_CHECKED_CHAIN_LENGTH: usize = 16;
+
 pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
     let authority = parse_chain(authority).unwrap_or_default();
     let authority = authority.first().map(|it| parse_x509_certificate(it));
@@ -206,7 +209,8 @@ pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
         let link = parse_x509_certificate(link);
         link.is_ok_and(|(_, link)| link.verify_signature(Some(authority.public_key())).is_ok())
     };
-    parse_chain(certificate).unwrap_or_default().iter().any(signed)
+    let chain = CertificateDer::pem_slice_iter(certificate.as_bytes()).map_while(Result::ok);
+    chain.take(MAX_CHECKED_CHAIN_LENGTH).any(|link| signed(&link))
 }
 
 #[must_use]

@@ -287,3 +287,11 @@ fn the_first_expiry_counts_a_client_certificate_that_was_not_renewed() {
     let overdue = ActiveCertificates { user: first.user.clone(), ..renewed };
     assert_eq!(overdue.earliest_expiry(day(250)).expect("a date"), expiry(&first.user));
 }
+
+#[test]
+fn only_the_start_of_an_overlong_chain_is_checked() {
+    let RotatingCa { current, next } = RotatingCa::new("demo", day(0)).expect("CAs");
+    let chain = |padding| current.certificate.repeat(padding) + &next.certificate;
+    assert!(is_chain_signed_by(&chain(15), &next.certificate));
+    assert!(!is_chain_signed_by(&chain(16), &next.certificate));
+}
