@@ -89,6 +89,9 @@ impl Executor<'_> {
     }
 
     async fn set_serving_label(&self, ordinal: u32, seen: &PodView, serves: bool) -> StepResult {
+        if !self.is_spec_current().await? {
+            return Ok(Err(DeferReason::Stale("the EtcdCluster")));
+        }
         let change = pod::serving_label_patch(&seen.uid, &seen.revision, serves);
         let name = self.desired.identity.member_name(ordinal);
         self.strategic_patch::<Pod>(name, change, "the pod").await

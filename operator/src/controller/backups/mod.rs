@@ -32,7 +32,10 @@ use tracing::{info, warn};
 
 use super::{shard::Shard, status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::BackupWatches};
 use crate::{
-    api::{BackupPhase, EtcdBackup, EtcdBackupStatus, EtcdCluster, REQUESTED_AT_ANNOTATION},
+    api::{
+        BackupPhase, DesiredStateVersion, EtcdBackup, EtcdBackupStatus, EtcdCluster,
+        REQUESTED_AT_ANNOTATION,
+    },
     backend::Backend,
     backup,
     backup::{BackupAttempt, ObservedBackup, SCHEDULED_ANNOTATION},
@@ -177,6 +180,7 @@ async fn reconcile(
             let why = format!("waiting for EtcdBackup {other} to finish");
             step = backup::blocked_backup_step(&seen, why, false, now);
         } else if !context.is_cache_current(&backup).await?
+            || !context.is_cluster_spec_current(&effective.cluster).await?
             || (is_missing && context.pod_exists_in_api(&backup, attempt.number - 1).await?)
         {
             return Ok(Requeue::requeue(RETRY_DELAY));
@@ -221,6 +225,24 @@ impl BackupContext {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
+    /// Whether the API server confirms the cached spec. An outdated one may lack encryption, or retain fewer backups.
+    async fn is_cluster_spec_current(&self, cached: &EtcdCluster) -> Result<bool, BackupError> {
+        let live = self
+            .read_live_cluster(&cached.namespace().unwrap_or_default(), &cached.name_any())
+            .await?;
+        let version = DesiredStateVersion::from_cluster;
+        Ok(live.is_some_and(|live| version(&live) == version(cached)))
+    }
+
+    async fn read_live_cluster(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<EtcdCluster>, BackupError> {
+        let live = find_by_name(&self.namespaced_api(namespace), name).await;
+        live.map_err(wrap_kube_error("read the EtcdCluster"))
+    }
+
     /// Whether `seen` is a failed pre-upgrade backup that is obsolete because the cluster has since been restored. A
     /// restore changes the etcd cluster ID, so this compares the backup's ID with the current one. The backup is read
     /// from the API server, because the cache omits the ID of finished backups.
@@ -252,10 +274,8 @@ impl BackupContext {
         if noted == cached.as_ref() || status.is_some_and(|it| it.phase.is_final()) {
             return Ok(cached);
         }
-        let clusters: Api<EtcdCluster> =
-            self.namespaced_api(&backup.namespace().unwrap_or_default());
-        let live = find_by_name(&clusters, &backup.spec.cluster_ref.name).await;
-        let live = live.map_err(wrap_kube_error("read the EtcdCluster"))?;
+        let namespace = backup.namespace().unwrap_or_default();
+        let live = self.read_live_cluster(&namespace, &backup.spec.cluster_ref.name).await?;
         Ok(live.as_ref().and_then(id))
     }
 

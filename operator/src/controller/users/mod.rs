@@ -1,8 +1,8 @@
 //! Reconciles EtcdUsers: applies the changes from [`diff`] to etcd and writes each user's status. Their
 //! certificates are issued by the `certificates` module.
 //!
-//! Invariants: a stale cache never revokes access. etcd auth is enabled only after every member requires client
-//! certificates, and disabled before any member stops requiring them.
+//! Invariants: a stale cache neither grants nor revokes access. etcd auth is enabled only after every member requires
+//! client certificates, and disabled before any member stops requiring them.
 
 pub mod diff;
 
@@ -212,11 +212,6 @@ impl ReconcileRound<'_> {
             self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
-        for user in diff::users_to_remove(&target, &found) {
-            if self.user_exists_in_api(user).await? {
-                return Ok(Err(format!("EtcdUser {user} is not in the operator's cache yet")));
-            }
-        }
         let mut next = diff::plan_auth_changes(&target, &found);
         let is_ours =
             diff::is_auth_enabled_by_operator(&found) && !observed.status.join.authentication;
@@ -227,6 +222,9 @@ impl ReconcileRound<'_> {
             // External members may belong to another EtcdCluster with its own EtcdUsers, so never revoke access or
             // enable auth.
             next.changes.retain(|it| !it.removes_access() && *it != AccessChange::Enable);
+        }
+        if !next.changes.is_empty() && !self.is_cache_current(users, &target, &found).await? {
+            return Ok(Err("the operator's cache is not up to date yet".to_owned()));
         }
         for change in &next.changes {
             self.context.lease.ensure_lease_held()?;
@@ -244,13 +242,39 @@ impl ReconcileRound<'_> {
         Ok(Ok(if users.is_empty() { UserSyncOutcome::Nobody } else { UserSyncOutcome::Settled }))
     }
 
-    /// Whether the API server has an EtcdUser of this name for this cluster, which the cache may not show yet.
-    async fn user_exists_in_api(&self, user: &str) -> Result<bool, ReconcileFailed> {
+    /// Whether the API server confirms the cached EtcdCluster, and each EtcdUser whose access in etcd is about to change.
+    async fn is_cache_current(
+        &self,
+        users: &[Arc<EtcdUser>],
+        target: &BTreeMap<String, Permissions>,
+        found: &AuthState,
+    ) -> Result<bool, ReconcileFailed> {
+        for name in diff::users_to_remove(target, found) {
+            if self.read_live_user(name).await?.is_some() {
+                return Ok(false);
+            }
+        }
+        let version = |it: &EtcdUser| (it.uid(), it.metadata.generation);
+        for user in users.iter().filter(|it| it.spec.refused.is_empty()) {
+            let name = user.name_any();
+            let Some(desired) = target.get(&name) else { continue };
+            let is_applied = found.enabled && found.roles.get(&name) == Some(desired);
+            if !is_applied
+                && self.read_live_user(&name).await?.as_ref().map(version) != Some(version(user))
+            {
+                return Ok(false);
+            }
+        }
+        Ok(self.executor().is_spec_current().await?)
+    }
+
+    /// Reads this cluster's EtcdUser of that name from the API server, unless it is being deleted.
+    async fn read_live_user(&self, user: &str) -> Result<Option<EtcdUser>, ReconcileFailed> {
         let identity = &self.desired.identity;
         let users: Api<EtcdUser> =
             Api::namespaced(self.context.backend.kube.clone(), &identity.namespace);
         let live = find_by_name(&users, user).await.map_err(ReconcileFailed::User)?;
-        Ok(live.is_some_and(|it| {
+        Ok(live.filter(|it| {
             it.spec.cluster_ref.name == identity.name && it.metadata.deletion_timestamp.is_none()
         }))
     }
