@@ -113,3 +113,12 @@ fn a_spare_whose_pod_is_being_deleted_is_not_promoted() {
     let state = moving(&format!("{THREE}\n demo-3 learner started terminating"), &[3]);
     assert_step(&state, "nothing to do; waits: LearnerStarting");
 }
+
+#[test]
+fn no_spare_member_is_kept_if_the_claim_template_cannot_change() {
+    let mut state = moving(&format!("{THREE}\n demo-3 voter"), &[]);
+    set_template_class(&mut state.1, "slow");
+    assert_step(&state, "recreate the StatefulSet");
+    state.1.refused_write = Some(("delete StatefulSet demo".to_owned(), "forbidden".to_owned()));
+    assert_step(&state, "remove member 3");
+}
