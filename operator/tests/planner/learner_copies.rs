@@ -164,4 +164,6 @@ fn the_pvc_of_a_former_member_is_advised_when_no_member_has_data() {
     );
     state.1.claims.get_mut(&2).expect("a PVC").terminating = true;
     assert!(!waiting_message(&state).contains("former member"));
+    state.1.status.kept_volumes.push("pv-2".to_owned());
+    assert!(waiting_message(&state).contains("status.keptVolumes"));
 }

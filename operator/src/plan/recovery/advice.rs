@@ -256,21 +256,24 @@ fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> 
     )
 }
 
-/// Points to the PVC of a former member, such as one that a quorum recovery dropped. It may hold the last copy of the data.
+/// Points to the volume of a former member, such as one that a quorum recovery dropped. It may hold the last copy.
 fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
-    observed.claims.iter().find_map(|(ordinal, claim)| {
+    let on_claim = observed.claims.iter().find_map(|(ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
         let id = u64::from_str_radix(&data.member, 16).ok()?;
         let is_former = observed.status.cluster_id.as_ref() == Some(&data.cluster)
             && observed.member_status_by_id(id).is_none();
         is_former.then(|| {
             format!(
-                ". The PVC of the former member {} may hold an older copy of the data. To use that copy instead, {}",
+                ". The PVC of the former member {} may hold a copy of the data that is newer than \
+                 any backup. To use that copy instead, {}",
                 identity.member_name(*ordinal),
                 database_restore_steps(identity, *ordinal, id)
             )
         })
-    })
+    });
+    let retained = ". The PersistentVolumes in status.keptVolumes may also hold copies of the data";
+    on_claim.or_else(|| (!observed.status.kept_volumes.is_empty()).then(|| retained.to_owned()))
 }
 
 fn advice_without_survivor(
