@@ -17,8 +17,8 @@ pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs 
      spec.tls to {}, or to {mode: Preferred} if clients connect without TLS";
 
 const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members are \
-    removed, because they may not trust the new CAs. Remove those members before the certificates \
-    expire (see status.tls.notAfter)";
+    removed, because they may not trust the new CAs. Remove those members within 120 days of the \
+    start of the rotation, or the peer certificates may expire";
 
 /// The parts of an EtcdCluster that determine how its join Secret is used.
 #[derive(Clone, Copy, Hash)]
