@@ -115,10 +115,8 @@ fn a_spare_whose_pod_is_being_deleted_is_not_promoted() {
 }
 
 #[test]
-fn no_spare_member_is_kept_if_the_claim_template_cannot_change() {
+fn no_spare_member_is_kept_while_the_claim_template_is_outdated() {
     let mut state = moving(&format!("{THREE}\n demo-3 voter"), &[]);
     set_template_class(&mut state.1, "slow");
-    assert_step(&state, "recreate the StatefulSet");
-    state.1.refused_write = Some(("delete StatefulSet demo".to_owned(), "forbidden".to_owned()));
     assert_step(&state, "remove member 3");
 }

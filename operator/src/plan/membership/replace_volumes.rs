@@ -69,11 +69,9 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
         cluster.observed.report_by_id(member.id).is_none()
             && since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
     };
-    // A role or an admission policy may forbid recreating the StatefulSet.
-    let is_forbidden = cluster.observed.refused_write.is_some()
-        && volumes::is_claim_template_outdated(cluster.desired, cluster.observed);
     u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
-        && !is_forbidden
+        // A role or an admission policy may forbid the update of the template for good.
+        && !volumes::is_claim_template_outdated(cluster.desired, cluster.observed)
         && is_replacement_needed(cluster, now)
         && !maintenance::is_outside_maintenance_window(cluster.desired, now)
         && !cluster.voters().any(is_down_for_long)
