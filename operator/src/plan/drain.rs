@@ -5,7 +5,7 @@
 //!
 //! Invariants: the last pod that serves clients is never drained. Repairs do not wait for a drain.
 
-use super::{Action, DataLoss, Plan, RemovalReason};
+use super::{Action, DataLoss, Plan, RemovalReason, is_rendered_by_newer_operator};
 use crate::{
     observe::{Observed, PodView},
     validate::Desired,
@@ -38,6 +38,10 @@ impl Plan {
     /// Returns the members to put back into the client Service, because their restart or removal is no longer planned.
     #[must_use]
     pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
+        // A newer operator may be draining a member for a restart that this one does not plan.
+        if is_rendered_by_newer_operator(observed) {
+            return Vec::new();
+        }
         let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));
         let is_member = |ordinal: u32| {
             observed.membership.members().is_none_or(|members| {

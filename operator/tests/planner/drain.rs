@@ -68,3 +68,12 @@ fn a_member_in_its_pre_stop_hook_is_reported_as_terminating() {
     let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
     assert!(message.contains("its pod is terminating"), "{message}");
 }
+
+#[test]
+fn the_drain_of_a_newer_operator_is_not_undone() {
+    let (mut desired, mut observed) = serving(SCALE_DOWN);
+    desired.size = 3;
+    observed.pods.get_mut(&2).expect("a pod").serving_label = Some(false);
+    observed.stateful_set.as_mut().expect("a StatefulSet").rendering = u32::MAX;
+    assert_eq!(plan(&desired, &observed, NOW).members_to_undrain(&desired, &observed), [0_u32; 0]);
+}
