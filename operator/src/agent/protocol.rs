@@ -17,7 +17,7 @@ pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key 
 /// The end of the error message for this case: a backup has etcd authentication enabled, but the cluster to restore it
 /// into has no client certificates.
 pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so \
-     clients need certificates to log in: set spec.tls to enable client certificates";
+     clients need certificates to log in: set spec.tls to enable client certificates, with mode Required";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "the operator does not know its own image, which it needs for backup and restore pods: start \

@@ -57,6 +57,8 @@ pub struct Desired {
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
+    /// Whether this cluster joined one with etcd authentication. The operator then always connects with its certificate.
+    pub has_joined_authentication: bool,
     /// Whether members trust the peer CA of a cluster that they joined.
     pub trusts_joined_peers: bool,
     /// NetworkPolicy settings, or `None` if connections to members are unrestricted.
@@ -81,6 +83,11 @@ impl Desired {
     #[must_use]
     pub fn allows_plaintext(&self) -> bool {
         self.tls.as_ref().is_none_or(|tls| tls.mode != TlsMode::Required)
+    }
+
+    /// Whether the operator can log in to a restored database that has etcd authentication enabled.
+    pub(crate) fn can_operator_log_in(&self) -> bool {
+        self.requires_client_certificates() || self.has_joined_authentication
     }
 
     /// Whether every client must present a certificate, which identifies it to etcd.

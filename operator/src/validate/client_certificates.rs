@@ -56,6 +56,7 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
 /// Keeps client certificates enabled after joining a cluster with etcd authentication: the operator logs in with one.
 pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluster: &EtcdCluster) {
     let authenticates = cluster.status.as_ref().is_some_and(|it| it.join.authentication);
+    desired.has_joined_authentication = authenticates;
     if !authenticates || desired.tls.as_ref().is_some_and(|it| it.client_certificates) {
         return;
     }

@@ -187,6 +187,7 @@ fn validate_without_template_hash(
         peers: PeerListeners::Plain,
         accepted: None,
         has_others: false,
+        has_joined_authentication: false,
         trusts_joined_peers: false,
         network_policy: spec.network_policy.clone(),
         client_service: spec.client_service.clone().unwrap_or_default(),

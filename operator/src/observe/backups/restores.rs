@@ -589,7 +589,7 @@ impl RestoreResolver<'_> {
         if let Err(why) = self.desired.version.check_can_restore(made) {
             return Err(format!("EtcdBackup {name} {why}: set spec.version to {}", why.made));
         }
-        if status.authentication == Some(true) && !self.desired.requires_client_certificates() {
+        if status.authentication == Some(true) && !self.desired.can_operator_log_in() {
             return Err(format!("EtcdBackup {name} {CERTIFICATES_REQUIRED_MESSAGE}"));
         }
         Ok(())

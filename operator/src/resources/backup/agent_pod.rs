@@ -307,7 +307,7 @@ fn agent_fetch_arguments(
     arguments.extend(backed_up.flat_map(|dir| ["--backed-up".to_owned(), dir.clone()]));
     let flags = [
         ("--by-name", from.by_name),
-        ("--certificates", desired.requires_client_certificates()),
+        ("--certificates", desired.can_operator_log_in()),
         ("--through-log", from.through_log),
     ];
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
