@@ -54,6 +54,13 @@ pub fn peer_connections(desired: &Desired, observed: &Observed) -> PeerConnectio
         urls.map(|url| url.starts_with("https://")).collect()
     };
     let from_etcd = from_etcd.filter(|it| !it.is_empty());
+    // An older CRD prunes `status.tls`, and external members with peer TLS would reject a member without it.
+    let mut all_urls =
+        observed.membership.members().into_iter().flatten().flat_map(|it| &it.peer_urls);
+    if from_etcd.is_none() && desired.tls.is_some() && all_urls.any(|it| it.starts_with("https://"))
+    {
+        return PeerConnections::Secure;
+    }
     let status = &observed.status;
     if from_etcd.is_none() && status.cluster_id.is_some() {
         return status.tls.as_ref().map(|it| it.peers).unwrap_or_default();
