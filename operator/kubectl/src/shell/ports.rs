@@ -1,13 +1,23 @@
 //! Forwards a local loopback port to each running member until the plugin exits.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use operator::{EtcdCluster, cluster::identity::CLIENT_PORT};
-use tokio::{io::copy_bidirectional, net::TcpListener};
+use tokio::{
+    io::copy_bidirectional,
+    net::TcpListener,
+    time::{Instant, sleep},
+};
 
 use crate::{
     PluginError, Session, fail_with_message, lifecycle, map_io_error, port_forward::PortForwarder,
 };
+
+/// How long to wait for the kubelet to report a pod as running whose member already serves.
+const POD_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
+const POD_STATUS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts forwarding a local port to each running member, or only to `member`, and returns the ports.
 pub(super) async fn forward_local_ports_to_members(
@@ -17,17 +27,15 @@ pub(super) async fn forward_local_ports_to_members(
 ) -> Result<Vec<u16>, PluginError> {
     let name = cluster.name_any();
     let pods = session.namespaced_api::<Pod>();
-    let mut found = session.member_pods(cluster).await?;
+    let mut found = member_pods_with_current_status(session, cluster).await?;
     if let Some(member) = member {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let selected = lifecycle::find_member(&name, member, &names)?;
         found.retain(|pod| pod.name_any() == selected);
     }
-    let is_running =
-        |pod: &&Pod| pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Running");
     let mut ports = Vec::new();
-    for pod in found.iter().filter(is_running) {
+    for pod in found.iter().filter(|pod| phase(pod) == Some("Running")) {
         let listener =
             TcpListener::bind(("127.0.0.1", 0)).await.map_err(map_io_error("open a port"))?;
         ports.push(listener.local_addr().map_err(map_io_error("open a port"))?.port());
@@ -42,6 +50,31 @@ pub(super) async fn forward_local_ports_to_members(
     Ok(ports)
 }
 
+/// Lists the member pods. The operator asks etcd directly, so a cluster can be Ready while its pods are still Pending.
+async fn member_pods_with_current_status(
+    session: &Session,
+    cluster: &EtcdCluster,
+) -> Result<Vec<Pod>, PluginError> {
+    let deadline = Instant::now() + POD_STATUS_TIMEOUT;
+    loop {
+        let pods = session.member_pods(cluster).await?;
+        if !pods.iter().any(|pod| is_pod_status_behind(cluster, pod)) || Instant::now() >= deadline
+        {
+            return Ok(pods);
+        }
+        sleep(POD_STATUS_POLL_INTERVAL).await;
+    }
+}
+
+fn is_pod_status_behind(cluster: &EtcdCluster, pod: &Pod) -> bool {
+    let mut members = cluster.status.iter().flat_map(|it| &it.members);
+    phase(pod) == Some("Pending") && members.any(|it| it.healthy && it.name == pod.name_any())
+}
+
+fn phase(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.phase.as_deref()
+}
+
 async fn forward_connections(listener: TcpListener, to: PortForwarder, pod: String) {
     while let Ok((mut local, _)) = listener.accept().await {
         let (to, pod) = (to.clone(), pod.clone());
@@ -52,5 +85,24 @@ async fn forward_connections(listener: TcpListener, to: PortForwarder, pod: Stri
                 Err(failure) => crate::print_to_stderr(&failure.to_string()),
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_the_pending_pod_of_a_healthy_member_is_awaited() {
+        let is_awaited = |healthy: bool, phase: &str| {
+            let member = json!({"name": "demo-0", "id": "1", "role": "Leader", "healthy": healthy});
+            let cluster = json!({"metadata": {}, "spec": {}, "status": {"members": [member]}});
+            let pod = json!({"metadata": {"name": "demo-0"}, "status": {"phase": phase}});
+            is_pod_status_behind(&from_value(cluster).unwrap(), &from_value(pod).unwrap())
+        };
+        assert!(is_awaited(true, "Pending"));
+        assert!(!is_awaited(true, "Running") && !is_awaited(false, "Pending"));
     }
 }
