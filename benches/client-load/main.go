@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 var (
@@ -43,14 +44,23 @@ func connect() *clientv3.Client {
 	if *certs != "" {
 		files := transport.TLSInfo{
 			TrustedCAFile: *certs + "/ca.crt", CertFile: *certs + "/tls.crt", KeyFile: *certs + "/tls.key",
-			ServerName: *serverName,
 		}
 		var err error
 		if config.TLS, err = files.ClientConfig(); err != nil {
 			log.Fatalf("failed to load the certificates: %v", err)
 		}
 	}
+	if *serverName != "" {
+		// gRPC verifies the certificate against the authority, which etcd's client takes from the endpoint.
+		config.DialOptions = append(config.DialOptions, grpc.WithAuthority(*serverName))
+	}
 	client, err := clientv3.New(config)
+	if err == nil {
+		// The client connects lazily, so without a first request a wrong setting would spoil the whole measurement.
+		deadline, cancel := context.WithTimeout(context.Background(), *timeout)
+		defer cancel()
+		_, err = client.Get(deadline, "client-load")
+	}
 	if err != nil {
 		log.Fatalf("failed to connect to %s: %v", *endpoints, err)
 	}
