@@ -51,12 +51,10 @@ fn detect_address_change<'a>(
     let differs = PeerListeners::for_tls_migration(peers, desired.tls.is_some()) != desired.peers
         || (peers == PeerConnections::Secure) != identity.secure_peers;
     let is_ours = |member: &Member| identity.ordinal_of_member(&member.peer_urls).is_some();
-    match observed.membership.members() {
-        Some(members) if !members.iter().any(is_ours) => {
-            let urls = members.iter().flat_map(|member| &member.peer_urls);
-            identity.domain_from_peer_urls(urls).map(|domain| (domain, peers))
-        }
-        // Configuration files are written before the first member starts.
-        _ => differs.then_some((identity.domain.as_str(), peers)),
-    }
+    let unrecognized = observed.membership.members().filter(|members| !members.iter().any(is_ours));
+    let other_domain = unrecognized.and_then(|members| {
+        identity.domain_from_peer_urls(members.iter().flat_map(|member| &member.peer_urls))
+    });
+    // The mode matters even without a member, because configuration files are written before the first one starts.
+    other_domain.or(differs.then_some(identity.domain.as_str())).map(|domain| (domain, peers))
 }

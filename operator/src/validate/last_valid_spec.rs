@@ -225,7 +225,7 @@ fn restore_pruned_fields(
 /// Whether the first operator release's CRD is installed, which makes the API server drop newer fields. The operator
 /// always sets `status.retentionPolicy` along with the cluster ID, but that CRD lacks the field. So this checks for a
 /// status that has a cluster ID and no retention policy.
-fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
+pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
 }

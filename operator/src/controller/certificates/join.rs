@@ -11,6 +11,7 @@ use crate::{
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
     tls::{ActiveCertificates, CertificatesState, DesiredCertificates, JoinCredentials, JoinedCas},
+    validate::was_pruned_by_old_crd,
 };
 
 pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set \
@@ -35,7 +36,9 @@ pub(super) struct JoinSettings<'a> {
 
 impl<'a> JoinSettings<'a> {
     pub(super) fn new(cluster: &'a EtcdCluster, has_others: bool) -> Self {
-        let is_guest = cluster.status.as_ref().is_some_and(|it| it.guest);
+        // An older CRD prunes `status.guest`.
+        let is_guest = cluster.status.as_ref().is_some_and(|it| it.guest)
+            || has_others && cluster.join_secret_name().is_some() && was_pruned_by_old_crd(cluster);
         let tls = cluster.status.as_ref().and_then(|it| it.tls.as_ref());
         Self {
             has_peer_tls: tls.is_some_and(|it| it.peers == PeerConnections::Secure),
