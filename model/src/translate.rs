@@ -290,6 +290,7 @@ fn default_desired_state(version: EtcdVersion) -> Desired {
         tls: None,
         peers: Default::default(),
         accepted: None,
+        has_joined_authentication: false,
         has_others: false,
         trusts_joined_peers: false,
         network_policy: Default::default(),
