@@ -115,8 +115,10 @@ fn a_spare_whose_pod_is_being_deleted_is_not_promoted() {
 }
 
 #[test]
-fn no_spare_member_is_kept_while_the_claim_template_is_outdated() {
+fn only_a_migrated_spare_member_waits_for_the_claim_template() {
     let mut state = moving(&format!("{THREE}\n demo-3 voter"), &[]);
     set_template_class(&mut state.1, "slow");
     assert_step(&state, "remove member 3");
+    state.1.claims.get_mut(&3).expect("a PVC").class = Some("fast".to_owned());
+    assert_step(&state, "recreate the StatefulSet");
 }

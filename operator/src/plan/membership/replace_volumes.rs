@@ -69,9 +69,12 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
         cluster.observed.report_by_id(member.id).is_none()
             && since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
     };
+    // An extra member on an outdated PVC does not wait for the claim template, whose update a policy may forbid.
+    let is_surplus = volumes::is_claim_template_outdated(cluster.desired, cluster.observed)
+        && has_outdated_volume(cluster, cluster.desired.size)
+        && cluster.gate.unhealthy_voters().next().is_none();
     u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
-        // A role or an admission policy may forbid the update of the template for good.
-        && !volumes::is_claim_template_outdated(cluster.desired, cluster.observed)
+        && !is_surplus
         && is_replacement_needed(cluster, now)
         && !maintenance::is_outside_maintenance_window(cluster.desired, now)
         && !cluster.voters().any(is_down_for_long)
