@@ -39,7 +39,9 @@ impl Plan {
     #[must_use]
     pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
         // A newer operator may be draining a member for a restart that this one does not plan.
-        if is_rendered_by_newer_operator(observed) {
+        let serves =
+            |pod: &PodView| pod.is_served && !pod.terminating && pod.serving_label != Some(false);
+        if is_rendered_by_newer_operator(observed) && observed.pods.values().any(serves) {
             return Vec::new();
         }
         let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));

@@ -70,10 +70,12 @@ fn a_member_in_its_pre_stop_hook_is_reported_as_terminating() {
 }
 
 #[test]
-fn the_drain_of_a_newer_operator_is_not_undone() {
+fn the_drain_of_a_newer_operator_is_undone_only_if_no_other_pod_serves() {
     let (mut desired, mut observed) = serving(SCALE_DOWN);
     desired.size = 3;
     observed.pods.get_mut(&2).expect("a pod").serving_label = Some(false);
     observed.stateful_set.as_mut().expect("a StatefulSet").rendering = u32::MAX;
     assert_eq!(plan(&desired, &observed, NOW).members_to_undrain(&desired, &observed), [0_u32; 0]);
+    observed.pods.values_mut().take(2).for_each(|pod| pod.is_served = false);
+    assert_eq!(plan(&desired, &observed, NOW).members_to_undrain(&desired, &observed), [2]);
 }
