@@ -55,16 +55,21 @@ func connect() *clientv3.Client {
 		config.DialOptions = append(config.DialOptions, grpc.WithAuthority(*serverName))
 	}
 	client, err := clientv3.New(config)
-	if err == nil {
-		// The client connects lazily, so without a first request a wrong setting would spoil the whole measurement.
-		deadline, cancel := context.WithTimeout(context.Background(), *timeout)
-		defer cancel()
-		_, err = client.Get(deadline, "client-load")
-	}
 	if err != nil {
 		log.Fatalf("failed to connect to %s: %v", *endpoints, err)
 	}
 	return client
+}
+
+// checkConnection sends one request. The client connects lazily, so a wrong setting would otherwise spoil a whole run.
+func checkConnection() {
+	client := connect()
+	defer client.Close()
+	deadline, cancel := context.WithTimeout(context.Background(), *timeout)
+	defer cancel()
+	if _, err := client.Get(deadline, "client-load"); err != nil {
+		log.Fatalf("failed to read from %s: %v; check -endpoints, -certs and -server-name", *endpoints, err)
+	}
 }
 
 // sendRequests alternates between writing a new key and reading it, one request at a time.
@@ -129,6 +134,7 @@ func main() {
 	if *endpoints == "" || *clients < 1 || *rate < 1 {
 		log.Fatal("set -endpoints; -clients and -rate must be at least 1")
 	}
+	checkConnection()
 	stop, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer release()
 	prefix := fmt.Sprintf("client-load/%d/", time.Now().UnixNano())
