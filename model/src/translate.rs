@@ -291,6 +291,7 @@ fn default_desired_state(version: EtcdVersion) -> Desired {
         peers: Default::default(),
         accepted: None,
         has_joined_authentication: false,
+        withholds_lost_ca_restarts: false,
         has_others: false,
         trusts_joined_peers: false,
         network_policy: Default::default(),

@@ -59,6 +59,8 @@ pub struct Desired {
     pub has_others: bool,
     /// Whether this cluster joined one with etcd authentication. The operator then always connects with its certificate.
     pub has_joined_authentication: bool,
+    /// Whether the user must restart the members with lost CAs, after making the external members trust the new CA.
+    pub withholds_lost_ca_restarts: bool,
     /// Whether members trust the peer CA of a cluster that they joined.
     pub trusts_joined_peers: bool,
     /// NetworkPolicy settings, or `None` if connections to members are unrestricted.

@@ -46,6 +46,7 @@ pub(crate) fn desired_state(
         }
         desired.accepted.clone_from(&certificates.accepted);
         desired.trusts_joined_peers = certificates.trusts_joined_peers;
+        desired.withholds_lost_ca_restarts = certificates.external.may_reject_restarted_members;
     }
     let over_tls = desired.tls.is_some();
     // A new cluster has no recorded peer mode, so the spec decides. A cluster that joins an existing one uses peer TLS

@@ -188,6 +188,7 @@ fn validate_without_template_hash(
         accepted: None,
         has_others: false,
         has_joined_authentication: false,
+        withholds_lost_ca_restarts: false,
         trusts_joined_peers: false,
         network_policy: spec.network_policy.clone(),
         client_service: spec.client_service.clone().unwrap_or_default(),

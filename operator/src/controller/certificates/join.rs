@@ -10,7 +10,7 @@ use crate::{
     api::{EtcdCluster, PeerConnections},
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
-    tls::{ActiveCertificates, CertificatesState, DesiredCertificates, JoinCredentials, JoinedCas},
+    tls::{ActiveCertificates, Certificates, DesiredCertificates, JoinCredentials, JoinedCas},
     validate::was_pruned_by_old_crd,
 };
 
@@ -96,12 +96,13 @@ impl<'a> JoinSettings<'a> {
     /// Leaves it to the user to restart members with lost CAs, if the external members would reject them afterwards.
     pub(super) fn withhold_lost_ca_restarts(
         &self,
-        state: &mut CertificatesState,
+        certificates: &mut Certificates,
         target: &DesiredCertificates<'_>,
         ca_secret: &str,
     ) {
+        let Some(state) = &mut certificates.state else { return };
         if self.do_externals_need_own_ca(target) && !state.useless.is_empty() {
-            state.useless.clear();
+            certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
                 "the cluster's CAs were lost, and the external members may not trust the new peer \
                  CA. Add peer.crt of Secret {ca_secret} to their --peer-trusted-ca-file and restart \

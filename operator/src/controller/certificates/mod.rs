@@ -327,8 +327,8 @@ impl CertificateReconciler<'_> {
         if let Some(state) = &mut certificates.state {
             let advice = self.certificate_advice(tls, &target, policy);
             state.note = self.join.advice(&joined, &next, &target).or(advice);
-            self.join.withhold_lost_ca_restarts(state, &target, &identity.ca_secret_name());
         }
+        self.join.withhold_lost_ca_restarts(&mut certificates, &target, &identity.ca_secret_name());
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let mut target = render::active_certificates_secret(self.desired, &next, name);

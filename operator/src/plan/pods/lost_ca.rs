@@ -34,6 +34,9 @@ pub(in crate::plan) fn restart_member_with_lost_ca(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<Action> {
+    if desired.withholds_lost_ca_restarts {
+        return None;
+    }
     let pinned = unrestartable_members(desired, observed);
     // If the restarted members are no majority, they would be isolated, and new writes would reach only the deleted
     // volumes.

@@ -187,6 +187,7 @@ impl JoinCredentials {
             has_peer_signer: self.cas.peer_signer.is_some(),
             fingerprint: hex::encode(&Sha1::digest(parts.join("\0"))),
             problem: None,
+            may_reject_restarted_members: false,
         })
     }
 }
@@ -247,6 +248,8 @@ pub struct ExternalAccess {
     pub(crate) fingerprint: String,
     /// Why the join Secret cannot be used.
     pub(crate) problem: Option<String>,
+    /// Whether the peer CA that the external members trust was lost, so that they may not accept the new certificates.
+    pub(crate) may_reject_restarted_members: bool,
 }
 
 impl fmt::Debug for ExternalAccess {
