@@ -20,6 +20,9 @@ pub struct UniqueDataIsKept {
     /// The members that had data when a quorum recovery started, including the survivor.
     members_before_recovery: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
+    removal_requested: BTreeSet<u64>,
+    /// The members that etcd removed on request. A later quorum recovery does not drop them, even if their PVCs remain.
+    removed: BTreeSet<u64>,
 }
 
 impl Invariant for UniqueDataIsKept {
@@ -36,15 +39,19 @@ impl Invariant for UniqueDataIsKept {
         for record in &observed.destructive_calls {
             match &record.act {
                 CallEffect::BeginsAnew => {
-                    self.members_before_recovery.extend(record.before.voters_with_data())
+                    let voters = record.before.voters_with_data();
+                    self.members_before_recovery.extend(voters.difference(&self.removed))
                 }
                 CallEffect::DropsVolumes(claims) => {
                     found = found.or_else(|| self.check_volume_deletion(record, claims, observed));
                 }
-                CallEffect::RemovesMember(_)
-                | CallEffect::TouchesStranger(_)
-                | CallEffect::Disturbs(_) => {}
+                CallEffect::RemovesMember(id) => drop(self.removal_requested.insert(*id)),
+                CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {}
             }
+        }
+        if let Some((_, list)) = observed.newest_member_list() {
+            let voters = list.voter_ids();
+            self.removed.extend(self.removal_requested.iter().filter(|it| !voters.contains(it)));
         }
         self.record_dropped_members(observed);
         found
