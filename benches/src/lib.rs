@@ -105,6 +105,8 @@ fn desired_state(size: u32) -> Desired {
         tls: None,
         peers: Default::default(),
         accepted: None,
+        has_joined_authentication: false,
+        withholds_lost_ca_restarts: false,
         has_others: false,
         trusts_joined_peers: false,
         network_policy: None,
