@@ -399,6 +399,8 @@ pub fn desired() -> Desired {
         tls: None,
         peers: Default::default(),
         accepted: None,
+        has_joined_authentication: false,
+        withholds_lost_ca_restarts: false,
         has_others: false,
         trusts_joined_peers: false,
         network_policy: Default::default(),
