@@ -140,7 +140,7 @@ fn requeue_after_error(
 }
 
 async fn reconcile(
-    backup: Arc<EtcdBackup>,
+    mut backup: Arc<EtcdBackup>,
     context: Arc<BackupContext>,
 ) -> Result<Requeue, BackupError> {
     if backup.metadata.deletion_timestamp.is_some() {
@@ -190,7 +190,6 @@ async fn reconcile(
             step = backup::blocked_backup_step(&seen, why, true, now);
         }
     }
-    let mut backup = backup;
     if step.status.phase.is_final() && !is_finished {
         backup = context.finalize_backup(backup, &step).await?;
     }

@@ -130,7 +130,6 @@ async fn reconcile_certs_unless_cached(
         desired,
         users,
         accepted: &accepted,
-        trusts_issuer: cluster.spec.tls.as_ref().and_then(|tls| tls.trust_issuer_for_clients),
         join: JoinSettings::new(cluster, desired.has_others),
     };
     let result = match desired.paused {
@@ -230,8 +229,6 @@ struct CertificateReconciler<'a> {
     users: &'a [Arc<EtcdUser>],
     /// Names of the trusted-CA ConfigMaps that the running members started with.
     accepted: &'a BTreeSet<String>,
-    /// The value of `spec.tls.trustIssuerForClients`.
-    trusts_issuer: Option<bool>,
     join: JoinSettings<'a>,
 }
 
@@ -336,9 +333,8 @@ impl CertificateReconciler<'_> {
             self.create_or_update(kept.as_ref(), target).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
-        let published = self.publish_certificates(&next, &signers).await?;
-        let settled = settled && published.without.is_empty();
-        certificates.users_without = published.without;
+        certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
+        let settled = settled && certificates.users_without.is_empty();
         let stability = match settled {
             true if self.join.is_secret_in_use() => CertStability::from_settled(is_bootstrapped),
             true if is_stable_without_polling(&next, &target, policy) => CertStability::Lasting,
@@ -347,13 +343,18 @@ impl CertificateReconciler<'_> {
         Ok((certificates, stability))
     }
 
+    /// Returns `spec.tls.trustIssuerForClients`.
+    fn trusts_issuer(&self) -> Option<bool> {
+        self.cluster.spec.tls.as_ref()?.trust_issuer_for_clients
+    }
+
     fn external_ca_policy(
         &self,
         before: Option<&ActiveCertificates>,
         joined: &JoinCredentials,
         signers: &ClusterCas,
     ) -> ExternalCaPolicy {
-        match (self.trusts_issuer, before) {
+        match (self.trusts_issuer(), before) {
             (Some(true), _) => ExternalCaPolicy::Accepted,
             // If the field is unset, keep accepting the clients that are already accepted. Trust in a joined cluster's
             // CA says nothing about the issuer.
@@ -446,7 +447,7 @@ impl CertificateReconciler<'_> {
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
         let is_joined_ca = joined.any(|ca| own.server.is_signed_by(ca));
-        if !tls.client_certificates || self.trusts_issuer.is_some() || is_joined_ca {
+        if !tls.client_certificates || self.trusts_issuer().is_some() || is_joined_ca {
             return None;
         }
         let are_accepted = policy == ExternalCaPolicy::Accepted && !own.authorities.is_empty();

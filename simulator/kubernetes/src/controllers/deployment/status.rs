@@ -15,7 +15,6 @@ const PROGRESSING_CONDITION: &str = "Progressing";
 
 /// The reasons of the `Progressing` condition.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::enum_variant_names, reason = "the names come from Kubernetes")]
 pub(super) enum ProgressingReason {
     NewReplicaSetCreated,
     FoundNewReplicaSet,
