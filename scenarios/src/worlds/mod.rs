@@ -152,8 +152,8 @@ pub fn prepare_with_operator(
     _: (&str, Option<&str>),
 ) -> Result<PrepareOutcome, WorldSetupError> {
     Err(WorldSetupError(
-        "running the operator as a local process requires Linux namespaces; use `--world kube` \
-         to test a deployed operator"
+        "running the operator as a local process requires Linux namespaces. On this system, deploy \
+         the operator to a Kubernetes cluster and test it with `--world kube`"
             .to_owned(),
     ))
 }
@@ -161,8 +161,8 @@ pub fn prepare_with_operator(
 #[cfg(not(target_os = "linux"))]
 fn prepare_process(_: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
     Err(WorldSetupError(
-        "`--world process` requires Linux namespaces; on this system, use `--world sim` or \
-         `--world kube`"
+        "`--world process` requires Linux namespaces. On this system, use `--world sim` or `--world \
+         kube`"
             .to_owned(),
     ))
 }

@@ -49,8 +49,8 @@ impl ThirdPartyOperator {
             adapter.images.values().any(|it| *it == ImageBehavior::Busybox).then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
             WorldSetupError(format!(
-                "failed to run busybox, which the adapter requires: {why}; install it (Debian: \
-                 busybox-static)"
+                "failed to run busybox, which the adapter file requires: {why}. Install busybox (on \
+                 Debian, the package busybox-static)"
             ))
         })?;
         let commands = OperatorCommands {
@@ -142,8 +142,8 @@ fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetup
         return Ok(());
     }
     Err(WorldSetupError(format!(
-        "the adapter file installs no CRD for {expected}, the kind in its `cluster` field. The \
-         field `install` defines only {}",
+        "the field `cluster` in the adapter file names the kind {expected}, but that kind has no \
+         CRD. The field `install` defines only {}",
         kinds.join(", ")
     )))
 }

@@ -55,8 +55,8 @@ impl RuntimeState {
             }
             Some(ImageSubstitute::Prepares(_)) if has_data => {
                 return Err(failed(
-                    "not modelled: mounting a PersistentVolume in a container that runs \
-                    a simulated substitute instead of its real image",
+                    "not modelled: mounting a PersistentVolume in this container, whose image the \
+                     simulator replaces with a stub",
                 ));
             }
             Some(ImageSubstitute::Prepares(images)) => images.start(start)?,

@@ -15,7 +15,7 @@ use std::{
 use super::kubeconfig::{GENERATED_FILE_HEADER, can_overwrite};
 
 #[derive(Debug, thiserror::Error)]
-#[error("write the hosts file {path}: {source}; choose another path with --hosts")]
+#[error("write the hosts file {path}: {source}. Choose another path with --hosts")]
 pub struct HostsFileError {
     path: PathBuf,
     source: io::Error,

@@ -17,12 +17,12 @@ const SERVER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 pub enum KubeconfigError {
     /// The file exists and was not written by the simulator, so it may be a real kubeconfig.
     #[error(
-        "write the kubeconfig: {0} exists and was not written by `simulator serve`; \
-         remove the file, or choose another path with --kubeconfig"
+        "write the kubeconfig: {0} exists and was not written by `simulator serve`. Remove the \
+         file, or choose another path with --kubeconfig"
     )]
     SomebodyElses(PathBuf),
     /// The file could not be read or written.
-    #[error("write the kubeconfig {path}: {source}; choose another path with --kubeconfig")]
+    #[error("write the kubeconfig {path}: {source}. Choose another path with --kubeconfig")]
     Write { path: PathBuf, source: io::Error },
 }
 

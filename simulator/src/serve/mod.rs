@@ -60,7 +60,7 @@ pub struct ServeOptions {
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The listen address is in use or does not belong to this machine.
-    #[error("listen on {address}: {source}; choose another address with --listen")]
+    #[error("listen on {address}: {source}. Choose another address with --listen")]
     Listen { address: SocketAddr, source: io::Error },
     #[error(transparent)]
     Kubeconfig(#[from] KubeconfigError),
@@ -73,8 +73,8 @@ pub enum ServeError {
     Signals(#[source] io::Error),
     /// The simulated control plane crashed, which is a bug in the simulator.
     #[error(
-        "run the simulated control plane: it crashed. This is a bug in the simulator; see the \
-         panic in the log above"
+        "keep the simulated cluster running: the control plane crashed. This is a bug in the \
+         simulator. See the panic in the log above"
     )]
     Broken,
 }

@@ -83,8 +83,8 @@ impl PortForwarder {
             match timeout(KUBECTL_START_TIMEOUT, spawn_kubectl(command)).await {
                 Ok(result) => result.map_err(|error| match error.kind() {
                     io::ErrorKind::NotFound => {
-                        "pod IPs are not reachable from this machine, and port forwarding needs \
-                         kubectl; install kubectl and add it to PATH"
+                        "kubectl was not found. The test needs `kubectl port-forward` to reach pods \
+                         from this machine. Install kubectl and add it to PATH"
                             .to_owned()
                     }
                     _ => format!("failed to forward a port with kubectl: {error}"),

@@ -51,8 +51,8 @@ pub(crate) async fn check_scenario_requirements(
     match first_unmet_requirement(places, &nodes.items, &classes.items) {
         None => Ok(()),
         Some(what) => Err(WorldSetupError(format!(
-            "this Kubernetes cluster is not set up as the scenario line `{what}` requires. Use \
-             another cluster, or --world sim"
+            "this Kubernetes cluster does not meet the scenario's requirement `{what}`. Use a \
+             cluster that does, or simulate one with --world sim"
         ))),
     }
 }

@@ -111,7 +111,8 @@ async fn run_with_cleanup(
     } else {
         let cleaned = tokio::select! {
             cleaned = namespace.clean_up(&scenario.cluster.name, &NON_CLUSTER_PVC_OWNER_NAMES, adapter) => cleaned,
-            () = signals.next() => Err(format!("cleanup was interrupted; namespace {} was left behind", namespace.name)),
+            () = signals.next() => Err(format!("cleanup was interrupted, so namespace {} was left \
+                 behind", namespace.name)),
         };
         if let Err(why) = cleaned {
             eprintln!("{why}");
@@ -167,7 +168,7 @@ async fn run_scenario(
         events(RunEvent::Happened(TimelineEntry { at, what, kind: TimelineEntrySource::Other }));
     };
     let (server, operator) = (&connection.config.cluster_url, world.operator.describe());
-    log(events, format!("{server}, namespace {}; {operator}", namespace.name));
+    log(events, format!("using namespace {} on {server} to test {operator}", namespace.name));
     let outcome = runner::run_request(user, request, events).await;
     log(events, describe_sampling_results(world));
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })
@@ -182,9 +183,9 @@ fn describe_sampling_results(world: &KubeWorld) -> String {
         None => "no pod was reached",
     };
     format!(
-        "read the EtcdCluster status {} times ({} other reads failed). The longest period in \
-         which status.readyReplicas exceeded the number of running pods was {} ms. During the \
-         run, {mode}",
+        "the test sampled the EtcdCluster status {} times, not counting {} failed attempts. The \
+         status reported more ready replicas than running pods for at most {} ms at a time. During \
+         the run, {mode}",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

@@ -183,7 +183,8 @@ impl World for KubeWorld {
 
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
-        interceptor.ok_or_else(|| unsupported_error(" (this needs --operator in-process)"))
+        interceptor.ok_or_else(|| unsupported_error(". The test can intercept the operator's \
+             requests only with --operator in-process"))
     }
 
     async fn kill_operator(&self) -> WorldResult {
@@ -237,7 +238,8 @@ impl World for KubeWorld {
         let own = addresses.iter().find(|(uid, _)| *uid == fault.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
             let pod = &fault.victim.pod;
-            WorldOperationError::Etcd(format!("cannot partition pod {pod}: it has no IP address"))
+            WorldOperationError::Etcd(format!("cannot partition pod {pod}, because the pod has no \
+                 IP address"))
         })?;
         self.register_undo_command(fault, HostCommand::Heal, self.cluster_wide_command_env())?;
         for other in self.ips_to_block_for_partition(own) {

@@ -73,7 +73,8 @@ impl Busybox {
 
 fn host_path_rejecting_dotdot(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').any(|part| part == "..") {
-        return Err(io::Error::other(format!("not modelled: `..` in {path}")));
+        return Err(io::Error::other(format!("not modelled: a container path that contains `..` \
+             ({path})")));
     }
     Ok(path_under_container_root(root, path))
 }

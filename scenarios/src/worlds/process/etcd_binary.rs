@@ -30,9 +30,9 @@ impl fmt::Display for EtcdBinary {
 pub enum FindEtcdError {
     /// No path was given, and etcd is not on the `PATH`.
     #[error(
-        "failed to find etcd: pass its path with --etcd, set ETCD_BIN, or put it on the \
-         PATH.\n  Download it from https://github.com/etcd-io/etcd/releases; your distribution's \
-         etcd-server package may be older than 3.5"
+        "failed to find etcd on the PATH. Set --etcd or ETCD_BIN to the path of an etcd binary.\n  \
+         Your distribution's etcd-server package may be too old (before 3.5). You can download etcd \
+         from https://github.com/etcd-io/etcd/releases"
     )]
     NotFound,
     /// The path is not a working etcd executable.

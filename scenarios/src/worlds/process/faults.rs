@@ -13,7 +13,7 @@ use super::{
 };
 
 #[derive(Debug, thiserror::Error)]
-#[error("failed to find pod {namespace}/{name}: the pod is not running on any node")]
+#[error("pod {namespace}/{name} is not running on any node")]
 pub struct NoSuchPod {
     namespace: String,
     name: String,

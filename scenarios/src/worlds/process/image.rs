@@ -51,15 +51,16 @@ impl ImageRegistry {
         let failed = |message| StartFailed { reason: "ErrImagePull".into(), message };
         let Some(version) = etcd_version(reference) else {
             return Err(failed(format!(
-                "not modelled: --world process cannot run image \"{reference}\"; it runs only \
-                 etcd images with a version tag"
+                "not modelled: --world process cannot run image \"{reference}\". Only etcd images \
+                 with a version tag are supported"
             )));
         };
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {
             let available: Vec<_> = self.0.iter().map(ToString::to_string).collect();
             failed(format!(
                 "failed to pull image \"{reference}\": --world process runs local etcd binaries \
-                 instead of images, and has only {}. Pass the path of etcd {version} with --etcd",
+                 instead of images. No binary has this version (found: {}). Pass the path of etcd \
+                 {version} with --etcd",
                 available.join(", ")
             ))
         })

@@ -16,15 +16,16 @@ pub enum SandboxError {
     },
     /// The process already has other threads.
     #[error(
-        "failed to create namespaces: this process already has more than one thread. This is a \
-         bug in the program, which must enter the sandbox at the start of `main`"
+        "failed to create namespaces: this process already has more than one thread. This is a bug \
+         in the test program, which must create its Linux namespaces at the start of `main`"
     )]
     TooLate,
     /// The command could not be re-executed inside the namespaces.
     #[error("failed to re-execute this command inside its namespaces: {source}")]
     Start { source: io::Error },
     /// The parent process that supervises the sandbox has already exited, so nothing would clean up after the run.
-    #[error("failed to start the sandbox: its supervisor process has exited")]
+    #[error("failed to set up the Linux namespaces for the test: the parent process that would \
+         clean them up has exited")]
     Orphan,
 }
 
@@ -54,8 +55,8 @@ const USER_NAMESPACE_SYSCTLS: [(&str, &str, &str); 3] = [
 
 fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
-        "\nrunning etcd or the operator as a real process needs a private network namespace, \
-         but this user is not allowed to create one",
+        "\nRunning etcd or the operator as a real process needs a private network namespace, but \
+         this user is not allowed to create one.",
     );
     let mut found = false;
     for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {
@@ -63,14 +64,15 @@ fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
         if setting(&path).is_some_and(|value| value.trim() == blocking) {
             found = true;
             // Writing to a `String` cannot fail.
-            let _ = write!(text, "\n  {name} is {blocking}; run: sudo sysctl -w {name}={allowing}");
+            let _ = write!(text, "\n  The sysctl {name} is {blocking}. To change it, run: sudo \
+                 sysctl -w {name}={allowing}");
         }
     }
     if found {
-        text.push_str("\n  or run this command as root");
+        text.push_str("\n  Alternatively, run the test as root");
     } else {
         text.push_str(
-            "\n  run this command as root. If you use a container, start it with --privileged",
+            "\n  Run the test as root. If you use a container, start it with --privileged",
         );
     }
     text

@@ -70,8 +70,8 @@ pub(super) fn tls_section_to_flags(
     let is_set = |value: &Value| {
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
-    if unknown.into_iter().any(|(_, value)| is_set(value)) {
-        let problem = format!("not modelled: one of the options in {port}-transport-security");
+    if let Some((name, _)) = unknown.into_iter().find(|(_, value)| is_set(value)) {
+        let problem = format!("not modelled: the option `{name}` under {port}-transport-security");
         return Err(ConfigError::from_invalid_flags(problem));
     }
     let prefix = if port == "peer" { "peer-" } else { "" };

@@ -64,7 +64,8 @@ impl Requests {
 
 /// An injected fault. Dropping this handle does not heal the fault.
 #[derive(Clone, Debug)]
-#[must_use = "assert that `fired()` is above 0; otherwise the test can pass although the fault never occurred"]
+#[must_use = "assert that `fired()` is above 0. Otherwise, the test can pass although the fault \
+     never occurred"]
 pub struct Fault {
     table: FaultTable,
     index: usize,
@@ -91,7 +92,7 @@ impl Cluster {
     /// # Panics
     /// If `code` is not between 400 and 599.
     pub fn fail(&self, requests: Requests, code: u16) -> Fault {
-        assert!((400..600).contains(&code), "{code} is not an HTTP error code; use 400 to 599");
+        assert!((400..600).contains(&code), "{code} is not an HTTP error code. Use 400 to 599");
         self.inject(requests, FaultEffect::Fail(code))
     }
 
@@ -133,7 +134,8 @@ impl Cluster {
                 && name.chars().all(|it| matches!(it, 'a'..='z' | '0'..='9' | '-'));
             assert!(
                 is_plural,
-                "cannot inject a fault for resource {resource:?}; use the plural resource name, such as \"deployments\""
+                "cannot inject a fault for resource {resource:?}. Use the plural resource name, \
+                 such as \"deployments\""
             );
         }
         self.server.faults.add(requests, effect)

@@ -88,8 +88,8 @@ impl Default for ControlPlaneOptions {
             places: ClusterTopology::default(),
             workers: WorkerOptions::default(),
             sign: |_, _, _| {
-                Err("not modelled: issuing cert-manager certificates without a signing function; \
-                set `ControlPlaneOptions::sign`"
+                Err("not modelled: issuing cert-manager certificates without a signing function. \
+                     Set `ControlPlaneOptions::sign`"
                     .to_owned())
             },
         }
@@ -367,7 +367,8 @@ fn livelock_message(notes: &[TraceEntry], now: Timestamp) -> String {
     let last: Vec<String> =
         notes.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
     format!(
-        "the simulated Kubernetes controllers are stuck in a loop at {now}; their last actions were: {}",
-        last.join("; ")
+        "the simulated Kubernetes controllers are stuck in a loop at {now}. Their last actions, \
+         newest first, were:\n  {}",
+        last.join("\n  ")
     )
 }

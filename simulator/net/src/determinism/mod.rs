@@ -36,9 +36,9 @@ const SIMULATION_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 pub enum NotDeterministic {
     /// The program was built without `--cfg tokio_unstable`.
     #[error(
-        "start a simulation: the program was built without `--cfg tokio_unstable`. The \
-         repository's .cargo/config.toml sets it, but RUSTFLAGS overrides that file; unset \
-         RUSTFLAGS or add `--cfg tokio_unstable` to it"
+        "start a simulation: the program was built without `--cfg tokio_unstable`. The repository's \
+         .cargo/config.toml sets this flag, but RUSTFLAGS overrides that file. Rebuild with \
+         RUSTFLAGS unset, or with the flag added to RUSTFLAGS"
     )]
     TokioUnstable,
     /// ahash was used before its random source could be replaced.

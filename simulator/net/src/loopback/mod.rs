@@ -60,8 +60,9 @@ impl LoopbackNet {
             Some((range, claim))
         });
         let Some((range, claim)) = claimed else {
-            let text = "no 127.X.0.0/16 loopback range is available. Either all ranges are in use, or this \
-                 machine has only 127.0.0.1, which is the default on systems other than Linux";
+            let text = "no 127.X.0.0/16 loopback range is available. Either all ranges are in use, \
+                 or this machine has no loopback address besides 127.0.0.1. By default, only Linux \
+                 has the other addresses";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         Ok(Self::new(host_addresses(range), Some(claim), trace))

@@ -23,7 +23,7 @@ use crate::{
 
 /// The hint appended to errors and warnings about unsupported features, such as `kubectl exec`.
 pub(super) const ETCD_SHELL_COMMAND_HINT: &str =
-    "to run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
+    "To run etcdctl, use `kubectl etcd shell CLUSTER -- etcdctl ARGS`";
 
 const PIPE_BUFFER_BYTES: usize = 64 << 10;
 
@@ -71,7 +71,7 @@ impl PlaygroundApiProxy {
         request: Request<Incoming>,
     ) -> Result<Response<ResponseBody>, ApiError> {
         if may_come_from_web_page(request.headers()) {
-            let message = "the playground rejects requests from web pages; use kubectl";
+            let message = "the playground rejects requests from web pages. Use kubectl";
             return Err(ApiError::new(403, "Forbidden", message));
         }
         let path = request.uri().path().to_owned();
@@ -85,7 +85,7 @@ impl PlaygroundApiProxy {
                 Ok(response.map(Either::Right))
             }
             [_, verb @ ("exec" | "attach")] => Err(ApiError::bad_request(format!(
-                "the playground does not support `kubectl {verb}`; {ETCD_SHELL_COMMAND_HINT}"
+                "the playground does not support `kubectl {verb}`. {ETCD_SHELL_COMMAND_HINT}"
             ))),
             [] | [_] => self.proxy(request).await.map(add_unsupported_pod_warning),
             _ => self.proxy(request).await,
@@ -124,8 +124,8 @@ fn may_come_from_web_page(headers: &HeaderMap) -> bool {
 /// pods. Without the warning, any other pod would fail with no explanation.
 fn add_unsupported_pod_warning(mut response: Response<ResponseBody>) -> Response<ResponseBody> {
     let warning = format!(
-        "299 - \"pods in the playground can run only etcd and the operator's backup and restore commands; \
-         {ETCD_SHELL_COMMAND_HINT}\""
+        "299 - \"pods in the playground can run only etcd and the operator's backup and restore \
+         commands. {ETCD_SHELL_COMMAND_HINT}\""
     );
     if response.status() == StatusCode::CREATED
         && let Ok(warning) = HeaderValue::try_from(warning)

@@ -74,7 +74,8 @@ fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
             Ok(derive_accept_key(key.as_bytes()))
         }
         _ => Err(ApiError::bad_request(format!(
-            "the playground does not support `kubectl port-forward` (SPDY); {ETCD_SHELL_COMMAND_HINT}"
+            "the playground does not support `kubectl port-forward`, which uses the SPDY protocol. \
+             {ETCD_SHELL_COMMAND_HINT}"
         ))),
     }
 }
@@ -82,7 +83,8 @@ fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
 fn parse_port(query: &str) -> Result<u16, ApiError> {
     let ports: Vec<&str> = query.split('&').filter_map(|it| it.strip_prefix("ports=")).collect();
     let port = ports.join(",").parse::<u16>().ok().filter(|port| *port > 0);
-    let why = "the playground forwards one port per request; set `ports` to one port number";
+    let why = "the playground forwards one port per request. Set the query parameter `ports` to one \
+         port number";
     port.ok_or_else(|| ApiError::bad_request(why))
 }
 

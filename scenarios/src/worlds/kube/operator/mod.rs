@@ -56,8 +56,9 @@ impl Operator {
         }
         if let Some(pod) = deployed.initial_pods().first() {
             return Err(WorldSetupError(format!(
-                "an operator is already running in this cluster (pod {pod}); test that operator \
-                 with --operator deployed, or scale its Deployment to 0 first"
+                "an operator is already running in this Kubernetes cluster, in pod {pod}. To test \
+                 that operator, pass --operator deployed. Otherwise, scale its Deployment to 0 \
+                 first"
             )));
         }
         install_crd(&connection.kube).await?;
@@ -70,7 +71,7 @@ impl Operator {
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Deployed(operator) => operator.describe(),
-            Self::InProcess(_) => "operator in this process".to_owned(),
+            Self::InProcess(_) => "the operator in this process".to_owned(),
             Self::Program(operator) => operator.describe(),
         }
     }
@@ -109,7 +110,7 @@ impl Operator {
     pub(crate) async fn set_paused(&self, paused: bool) -> WorldResult {
         let Self::Program(operator) = self else {
             return Err(unsupported_error(
-                " (only a local operator process can be paused; pass --operator PATH)",
+                ". To pause the operator, run it as a separate local process with --operator PATH",
             ));
         };
         let signalled = operator.set_paused(paused);

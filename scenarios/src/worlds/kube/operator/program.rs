@@ -86,6 +86,6 @@ impl OperatorProcess {
         let mut running = self.running.lock();
         let status = running.as_mut()?.try_wait().ok()??;
         let log = self.log.display();
-        Some(format!("the operator exited ({status}); see its log at {log}"))
+        Some(format!("the operator exited ({status}). See its log at {log}"))
     }
 }

@@ -150,12 +150,12 @@ impl ApiServer {
         }
         let source = self.logs.as_ref().ok_or_else(|| {
             ApiError::not_modelled(
-                "reading a pod's log, because this simulated cluster keeps no container logs",
+                "reading a pod's log. This simulated cluster keeps no container logs",
             )
         })?;
         if call.query.is_flag_true("follow") {
             return Err(ApiError::not_modelled(
-                "following a pod's log; run `kubectl logs` without -f",
+                "following a pod's log. Run `kubectl logs` without -f",
             ));
         }
         let mut lines = source(&LogRequest {

@@ -23,8 +23,9 @@ pub enum RestartFailure {
     Diverged { diff: String },
     /// Two runs without a restart ended in different states, so the effect of a restart cannot be measured.
     #[error(
-        "two runs of the controller ended in different cluster states. If a field below is meant \
-         to be random, exclude it with `RestartCheck::ignore`:\n{diff}"
+        "two identical runs of the controller ended in different cluster states. If a field below \
+         is meant to be random, exclude it with `RestartCheck::ignore`. The differences \
+         are:\n{diff}"
     )]
     NotRepeatable { diff: String },
     /// The controller made no write, so there was no point at which to restart it.
@@ -35,20 +36,20 @@ pub enum RestartFailure {
     NeverWrote,
     /// The controller kept changing objects, or kept sending a write that fails.
     #[error(
-        "the controller never stopped writing; its last writes were:{}",
+        "the controller never stopped writing. Its last writes were:{}",
         format_request_list(.last_writes)
     )]
     NeverSettled { last_writes: Vec<String> },
     /// The controller, a task or a step panicked.
-    #[error("the controller (or a spawned task or test step) {message}")]
+    #[error("the controller, a spawned task or a test step {message}")]
     Panicked { message: String },
     /// The test's setup (step 0) or a later step timed out. The limit is ten times `RestartCheck::quiet_period`.
-    #[error("{} never finished (the time limit is ten times `RestartCheck::quiet_period`)", step_name(*.step))]
+    #[error("{} of the test timed out. The time limit is ten times `RestartCheck::quiet_period`", step_name(*.step))]
     StepTimedOut { step: usize },
     /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.
     #[error(
-        "the simulated cluster does not support the requests or features below. If one of them \
-         uses a custom resource, apply the CRD in the setup:{}", format_request_list(.what)
+        "the simulated cluster does not support the requests or features below. If one of them uses \
+         a custom resource, apply the CRD in the test's setup. Not supported:{}", format_request_list(.what)
     )]
     NotServed { what: Vec<String> },
     /// The controller's future completed.
@@ -57,7 +58,10 @@ pub enum RestartFailure {
     )]
     Returned,
     /// The controller's ServiceAccount lacks a permission.
-    #[error("RBAC denied these requests; add them to the controller's role:{}", format_request_list(.requests))]
+    #[error(
+        "RBAC denied some requests. Allow these requests in the controller's role:{}",
+        format_request_list(.requests)
+    )]
     Denied { requests: Vec<String> },
     /// The operating system refused to create the check's thread or runtime.
     #[error("cannot create the thread or tokio runtime for `RestartCheck`: {0}")]
@@ -74,9 +78,10 @@ impl fmt::Display for RestartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.restart {
             Some((number, write)) => {
-                write!(f, "the check failed with a restart after write {number} ({write}): ")?;
+                write!(f, "the check failed when the controller was restarted after write {number} \
+                     ({write}): ")?;
             }
-            None => write!(f, "the check failed without a restart: ")?,
+            None => write!(f, "the check failed before any controller restart: ")?,
         }
         write!(f, "{}", self.failure)
     }
