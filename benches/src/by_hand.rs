@@ -126,8 +126,8 @@ fn time_scaling_by_script(
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
         format!(
-            "expected the script to succeed and print {} lines of `SIZE SECONDS`, one per scaling \
-             step. It printed {text:?} and ended with {}",
+            "the script must succeed and print one `SIZE SECONDS` line for each of the {} scaling \
+             steps. It printed {text:?} and ended with {}",
             count, output.status
         )
         .into()

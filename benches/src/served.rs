@@ -137,7 +137,7 @@ async fn start_simulator(
     let mut world = KillOnDrop(world);
     while !fs::read_to_string(kubeconfig).is_ok_and(|text| text.contains("users:")) {
         if let Some(status) = world.0.try_wait()? {
-            return Err(io::Error::other(format!("the simulator exited: {status}")));
+            return Err(io::Error::other(format!("start the simulator, which ended with {status}")));
         }
         sleep(Duration::from_millis(20)).await;
     }

@@ -58,7 +58,7 @@ pub struct ScaleOptions {
 /// Why the benchmark failed. Each message is printed after the words "failed to".
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
-    #[error("create a network namespace, which needs unprivileged user namespaces: {0}")]
+    #[error("create a network namespace: {0}. This benchmark needs unprivileged user namespaces")]
     Namespace(#[source] io::Error),
     #[error("start the operator {}: {source}", path.display())]
     Start { path: PathBuf, source: io::Error },
@@ -69,8 +69,8 @@ pub enum ScaleError {
     #[error("reach a steady state with all clusters ready: {0}")]
     NotAtRest(String),
     #[error(
-        "measure spec edits: the operator did not respond to the edits of {0} clusters with any \
-         API write"
+        "measure the response time to spec edits: timed out waiting for the operator to make an \
+         API write for {0} of the edited clusters"
     )]
     UnansweredEdits(usize),
 }
@@ -141,10 +141,12 @@ impl BenchmarkRun {
             let (is_ready, summary) = self.readiness();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
             let summary =
-                format!("{summary}, work queue depth {queued:.0}, last API write {quiet:.0?} ago");
+                format!("{summary}. The work queue has {queued:.0} items. The last API write was \
+                         {quiet:.0?} ago");
             let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
             eprintln!(
-                "{:.0?}: {summary}; operator: {cpu:.0?} of CPU, {mib:.0} MiB",
+                "{:.0?}: {summary}. The operator has used {cpu:.0?} of CPU time and holds \
+                 {mib:.0} MiB",
                 start.elapsed()
             );
             if is_ready && quiet >= QUIET_PERIOD && queued <= MAX_IDLE_QUEUE_DEPTH {
@@ -172,9 +174,10 @@ impl BenchmarkRun {
         let (clusters, cores) = (f64::from(self.clusters), cpu.div_duration_f64(elapsed));
         let (resident, peak) =
             (self.operator.memory_mib("VmRSS:")?, self.operator.memory_mib("VmHWM:")?);
-        println!("{clusters} clusters, at rest for {elapsed:.0?}");
+        println!("{clusters} clusters, idle for {elapsed:.0?}");
         println!(
-            "  memory: {resident:.0} MiB ({:.1} KiB per cluster); peak since the start {peak:.0} MiB",
+            "  memory: {resident:.0} MiB ({:.1} KiB per cluster), with a peak of {peak:.0} MiB \
+             since startup",
             resident * 1024.0 / clusters
         );
         println!("  CPU: {cores:.3} cores ({:.4} millicores per cluster)", cores * 1e3 / clusters);
@@ -216,7 +219,7 @@ impl BenchmarkRun {
              unresponsive ({EDIT_COUNT} edits):"
         );
         println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} edits took over 1 s");
-        println!("    peak memory {:.0} MiB; {summary}", self.operator.memory_mib("VmHWM:")?);
+        println!("    peak memory was {:.0} MiB. After the edits, {summary}", self.operator.memory_mib("VmHWM:")?);
         Ok(())
     }
 
@@ -243,7 +246,8 @@ fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clust
     let others = (total - leases - watches).max(0.0);
     println!("  API requests in five minutes: {total:.0} ({:.3} per cluster)", total / clusters);
     println!(
-        "    {leases:.0} Lease requests, {watches:.0} watch renewals, {others:.0} others ({:.3} per cluster)",
+        "    {leases:.0} Lease requests, {watches:.0} watch renewals, {others:.0} other requests \
+         ({:.3} other requests per cluster)",
         others / clusters
     );
     eprintln!("API requests during the idle period: {}", format_request_counts(by_kind));

@@ -15,16 +15,17 @@ const BUILT_IN_ADAPTERS: [(&str, &str); 4] = [
 #[derive(Debug, thiserror::Error)]
 pub enum AdapterError {
     #[error(
-        "read the adapter {path}: {source}; pass an adapter file or a built-in adapter ({})",
+        "read the adapter {path}: {source}. Pass the path of an adapter file, or one of the \
+         built-in adapters: {}",
         BUILT_IN_ADAPTERS.map(|(name, _)| name).join(", ")
     )]
     Unreadable { path: PathBuf, source: ReadTextError },
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0}, a CRD path that the adapter file lists under `install`. Searched the adapter's \
-         directory, the operator binary's parent directories and the current directory. Check the \
-         path in --operator, or run from the operator's checkout"
+        "find {0}, a CRD path listed under `install` in the adapter file. The path is not in the \
+         adapter's directory, in any directory above the operator binary, or in the current \
+         directory. Check the path in --operator, or run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }
@@ -54,8 +55,8 @@ impl Adapter {
                 let why = error.to_string();
                 let is_in_braces = why.contains("expected ','") && why.contains("${");
                 if is_in_braces {
-                    why + "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put it in \
-                     quotes"
+                    why + "\nif a ${placeholder} is inside a YAML flow mapping ({...}), put the \
+                           placeholder in quotes"
                 } else {
                     why
                 }
@@ -76,8 +77,8 @@ impl Adapter {
             let subject = if key == "pods" { "pod" } else { "object" };
             if !expression.references_variable(subject) {
                 return Err(format!(
-                    "the expression in {key} does not reference `{subject}`: write \
-                     {subject}.FIELD"
+                    "the expression in {key} does not reference `{subject}`. To read a field, \
+                     write {subject}.FIELD"
                 ));
             }
         }
@@ -86,8 +87,9 @@ impl Adapter {
             if adapter.change.contains_key(&change) && read.is_none() {
                 let name = change.name();
                 return Err(format!(
-                    "change.{name} cannot be checked without read.{name}: add that expression to \
-                     the adapter file"
+                    "the adapter defines change.{name} without read.{name}, so the harness cannot \
+                     check that the change took effect. Add a read.{name} expression to the \
+                     adapter file"
                 ));
             }
         }
@@ -104,7 +106,7 @@ fn check_placeholders(
     if let Some(unknown) = placeholder_names(text).find(|it| !known.contains(it)) {
         let known = known.join(", ");
         return Err(format!(
-            "{key} uses the unknown placeholder ${{{unknown}}}; use one of: {known}"
+            "{key} uses the unknown placeholder ${{{unknown}}}. Use one of: {known}"
         ));
     }
     match needed.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {

@@ -34,19 +34,21 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "stop the API server for <duration>",
         older_words: Some("take the API server away for <duration>"),
-        cause: "simulates an upgrade of a control plane that has only one API server",
+        cause: "makes the API server unreachable, as during the upgrade of a control plane that \
+                has only one API server",
         begin: |it| it.world.stop_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "freeze the API server for <duration>",
-        cause: "simulates a control plane that has lost its own etcd quorum, or is out of memory",
+        cause: "makes requests to the API server hang, as when the control plane has lost its own \
+                etcd quorum or is out of memory",
         begin: |it| it.world.freeze_api_server(it),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "slow down the API server for <duration>",
-        cause: "simulates an overloaded control plane: every response takes 2 s longer",
+        cause: "delays each response to the operator by 2 s, as on an overloaded control plane",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |_, _| Some(Late(SLOW_RESPONSE_DELAY))))
         },
@@ -54,8 +56,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "slow down the API server by <delay> for <duration>",
-        cause: "simulates an overloaded control plane: each response to the operator is late by \
-                the given delay",
+        cause: "delays each response to the operator by the given time, as on an overloaded \
+                control plane",
         is_drawn: false,
         begin: |it| {
             let delay = it.delay;
@@ -66,16 +68,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "let the API server reject writes for <duration>",
         older_words: Some("let the API server refuse writes for <duration>"),
-        cause: "simulates a full etcd database in the control plane: all writes by the operator \
-                and by simulated controllers are rejected",
+        cause: "rejects all writes from the operator and the simulated Kubernetes controllers, as \
+                when the control plane's own etcd database is full",
         begin: |it| ready_future(reject_writes(it, WriteOutage::Storage)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server reject some writes for <duration>",
         older_words: Some("let the API server refuse some writes for <duration>"),
-        cause: "simulates two API servers, one of which cannot write: half of the operator's \
-                writes are rejected",
+        cause: "rejects half of the operator's writes, as when one of two API servers cannot \
+                write",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
                 (odd && call.writes).then(|| outage_response(WriteOutage::Storage))
@@ -87,16 +89,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "let a webhook reject writes for <duration>",
         older_words: Some("let a webhook refuse writes for <duration>"),
-        cause: "simulates an admission webhook outage: writes by the operator and by simulated \
-                controllers fail, but the operator can still renew its Lease",
+        cause: "rejects writes from the operator and the simulated Kubernetes controllers, as \
+                when an admission webhook is down. The operator can still renew its Lease",
         begin: |it| ready_future(reject_writes(it, WriteOutage::Webhook)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let the API server return conflicts for <duration>",
         older_words: Some("let the API server see conflicts for <duration>"),
-        cause: "simulates another client that writes the same objects: half of the operator's \
-                writes fail with a conflict",
+        cause: "rejects half of the operator's writes with 409 Conflict, as when another client \
+                writes the same objects",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
                 let message = "the object has been modified";
@@ -107,8 +109,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "let the API server throttle for <duration>",
-        cause: "simulates API Priority and Fairness under load: half of the operator's requests \
-                are throttled",
+        cause: "rejects half of the operator's requests with 429 Too Many Requests, as API \
+                Priority and Fairness does under load",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |_, odd| {
                 odd.then(|| reject_call(429, "TooManyRequests", "slow down"))
@@ -119,8 +121,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "drop API server responses for <duration>",
         older_words: Some("lose answers of the API server for <duration>"),
-        cause: "simulates a load balancer that drops connections: the operator's writes take \
-                effect, but half of the responses are lost",
+        cause: "drops the responses to half of the operator's writes, as when a load balancer \
+                drops connections. The writes still take effect",
         begin: |it| {
             ready_future(intercept_calls_during_fault(it, |call, odd| {
                 (odd && call.writes).then_some(LoseAnswer)
@@ -132,7 +134,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "stall the watches for <duration>",
         older_words: Some("silence the watches for <duration>"),
-        cause: "simulates a lagging watch cache: the operator misses intermediate states",
+        cause: "holds back the operator's watch events, as when the API server's watch cache \
+                lags. The operator may miss intermediate states",
         begin: |it| ready_future(pause_operator_watches(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
@@ -140,17 +143,18 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "simulates an API server that lags behind the others, so the restarted operator \
-                reads stale objects (see the Sieve paper, OSDI 2022)",
+        cause: "restarts the operator halfway through the duration. The operator then reads \
+                outdated objects from an API server that lags behind. The technique comes from \
+                the Sieve paper (OSDI 2022)",
         meets: |_| Some(STALE_READ_COVERAGE_KEY.to_owned()),
         begin: |it| Box::pin(restart_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "apply an older CRD for <duration>",
-        cause: "simulates a Helm rollback or a stale CRD in git. The API server drops the fields \
-                that the older CRD lacks. When the fault ends, the dropped spec fields are \
-                reapplied",
+        cause: "installs an older EtcdCluster CRD, as after a Helm rollback or a sync of a stale \
+                CRD from git. The API server drops the fields that this CRD lacks. When the fault \
+                ends, the current CRD and the dropped spec fields are restored",
         odds: 0.15,
         is_drawn: false,
         damage: Some(DamageKind::Schema),

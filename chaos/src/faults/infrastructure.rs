@@ -18,29 +18,31 @@ const INFRASTRUCTURE_FAULT_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "keep moving the leader for <duration>",
-        cause: "simulates repeated elections caused by slow disks or starved CPUs: the etcd \
-                leader changes twice a second",
+        cause: "changes the etcd leader twice a second, as when slow disks or starved CPUs cause \
+                repeated elections",
         is_expensive: true,
         begin: |it| ready_future(election_storm::start_election_storm(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let DNS fail for <duration>",
-        cause: "simulates an overloaded or restarting cluster DNS service",
+        cause: "makes DNS lookups fail, as when the cluster's DNS service is overloaded or \
+                restarting",
         begin: |it| ready_future(fail_dns(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the image registry for <duration>",
         older_words: Some("take the image registry away for <duration>"),
-        cause: "simulates an image registry outage or a pull rate limit",
+        cause: "makes image pulls fail, as during a registry outage or under a pull rate limit",
         begin: |it| ready_future(disable_registry(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the backup store for <duration>",
         older_words: Some("take the store of backups away for <duration>"),
-        cause: "simulates a backup store that is restarting or temporarily rejects all requests",
+        cause: "makes all requests to the backup store fail, as during a restart or an outage of \
+                the store",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.away))),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
@@ -48,16 +50,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "slow down the backup store for <duration>",
         older_words: Some("slow down the store of backups for <duration>"),
-        cause: "simulates a very large database or a slow link: transferring a snapshot takes \
-                more than a minute",
+        cause: "makes each snapshot upload or download take more than a minute, as with a very \
+                large database or a slow link",
         begin: |it| ready_future(it.pods().map(|pods| set_flag_during_fault(it, &pods.store.slow))),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "let GitOps prune untracked objects for <duration>",
         older_words: Some("let a tool prune what is not in git for <duration>"),
-        cause: "simulates Argo CD with `prune` and `selfHeal` enabled: objects that have Argo \
-                CD's tracking label but are not in git are deleted",
+        cause: "deletes objects that have Argo CD's tracking label but are not in git, as Argo CD \
+                does when `prune` and `selfHeal` are enabled",
         is_expensive: true,
         begin: |it| ready_future(pruning::start_gitops_pruning(it)),
         ..INFRASTRUCTURE_FAULT_DEFAULTS
@@ -65,7 +67,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // Clients are not part of a world, so the scenario runner changes their rate while this fault lasts.
     FaultDefinition {
         words: "multiply the traffic by <factor> for <duration>",
-        cause: "simulates a load spike from a batch job, or from all clients reconnecting at once",
+        cause: "raises the request rate of the etcd clients, as when a batch job starts or all \
+                clients reconnect at once",
         is_expensive: true,
         is_drawn: false,
         ..INFRASTRUCTURE_FAULT_DEFAULTS

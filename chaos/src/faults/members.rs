@@ -15,53 +15,53 @@ const SLOW_FSYNC_DELAY: Duration = Duration::from_millis(1200);
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "pause <member> for <duration>",
-        cause: "simulates an etcd process that is suspended by a VM live migration, a frozen \
-                cgroup or SIGSTOP",
+        cause: "suspends the member's etcd process, as a VM live migration, a frozen cgroup or \
+                SIGSTOP would",
         begin: |it| it.world.freeze(it),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "partition <member> for <duration>",
         older_words: Some("cut off <member> for <duration>"),
-        cause: "simulates a network partition caused by a failed switch or overlay network",
+        cause: "drops all packets to and from the member, as when a switch or the overlay network \
+                fails",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "drop traffic to <member> for <duration>",
         older_words: Some("cut what reaches <member> for <duration>"),
-        cause: "simulates a firewall rule or asymmetric route that drops the member's inbound \
-                packets",
+        cause: "drops the member's inbound packets, as a firewall rule or an asymmetric route \
+                would",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: false }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "drop traffic from <member> for <duration>",
         older_words: Some("cut what leaves <member> for <duration>"),
-        cause: "simulates a firewall rule or asymmetric route that drops the member's outbound \
-                packets",
+        cause: "drops the member's outbound packets, as a firewall rule or an asymmetric route \
+                would",
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: false, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "partition <member> from <peer> for <duration>",
         older_words: Some("cut the link between <member> and <peer> for <duration>"),
-        cause: "simulates a partial network partition: two members cannot reach each other, but \
-                all other members reach both",
+        cause: "drops all packets between the two members. The other members can still reach both",
         is_drawn: false,
         begin: |it| it.world.disturb(it, NetworkFault::Lost { to: true, from: true }),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "slow down the network of <member> for <duration>",
-        cause: "simulates a congested or lossy link: each packet takes 300 ms longer",
+        cause: "delays the member's packets by 300 ms, as on a congested or lossy link",
         begin: |it| it.world.disturb(it, NetworkFault::Late),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "slow down the disk of <member> for <duration>",
-        cause: "simulates an overloaded disk, or a volume that is out of burst credits: each \
-                fsync takes 1.2 s",
+        cause: "makes each fsync take 1.2 s, as on an overloaded disk or a volume that is out of \
+                burst credits",
         begin: |it| {
             let slow_down = |disk: &Disk| disk.set_fsync_latency(SLOW_FSYNC_DELAY);
             ready_future(alter_disks_during_fault(it, slow_down, Disk::reset_fsync_latency))
@@ -71,8 +71,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The member exits as soon as it has to write.
     FaultDefinition {
         words: "fill the disk of <member> for <duration>",
-        cause: "simulates a disk that has filled up with log files, or with a database that is \
-                never compacted",
+        cause: "leaves no free space on the member's disk, so etcd exits at its next write. This \
+                simulates a disk filled by log files or an uncompacted database",
         begin: |it| {
             let (fill, free) = (|it: &Disk| it.set_full(true), |it: &Disk| it.set_full(false));
             ready_future(alter_disks_during_fault(it, fill, free))

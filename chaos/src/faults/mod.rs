@@ -53,7 +53,7 @@ pub struct FaultDefinition {
     pub words: &'static str,
     /// The fault's former scenario syntax, still accepted. If set, it determines the fault's name and random seed.
     pub older_words: Option<&'static str>,
-    /// The fault's help text, which says what real-world event the fault simulates.
+    /// The fault's help text, which says what the fault does and which real-world event it simulates.
     pub cause: &'static str,
     pub place: FaultLocation,
     /// The probability that a generated scenario enables this kind of fault. Low if it would overshadow other faults.

@@ -27,45 +27,46 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "power off the node of <member> for <duration>",
         older_words: Some("switch off the node of <member> for <duration>"),
-        cause: "simulates a machine that loses power or is rebooted",
+        cause: "stops everything on the member's node, as during a power loss or a reboot",
         begin: |it| it.world.power(it, NodePowerState::Off),
         ..NODE_FAULT_DEFAULTS
     },
     // The node's containers keep running.
     FaultDefinition {
         words: "stop the kubelet of <member> for <duration>",
-        cause: "simulates a kubelet that hangs or is being upgraded",
+        cause: "stops the kubelet on the member's node, as when the kubelet hangs or is being \
+                upgraded. The containers keep running",
         begin: |it| it.world.power(it, NodePowerState::KubeletDown),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "keep the mounted files of <member> stale for <duration>",
         older_words: Some("leave old files with <member> for <duration>"),
-        cause: "simulates a kubelet whose watch of Secrets is stuck, so the files mounted in the \
-                pod are not updated",
+        cause: "stops updates to the files mounted in the member's pod, as when the kubelet's \
+                watch of Secrets is stuck",
         begin: |it| it.world.power(it, NodePowerState::OldFiles),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "drain the node of <member> for <duration>",
-        cause: "simulates node maintenance: `kubectl drain`, followed by `kubectl uncordon` when \
-                the fault ends",
+        cause: "cordons the node and evicts the member pods on it, like `kubectl drain`. The node \
+                is uncordoned when the fault ends",
         begin: |it| Box::pin(drain_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "cordon the node of <member> for <duration>",
         older_words: Some("close the node of <member> for <duration>"),
-        cause: "simulates a node pool upgrade, which runs `kubectl cordon` on nodes long before \
-                draining them",
+        cause: "marks the node unschedulable but leaves its pods running, as when a node pool \
+                upgrade cordons nodes long before draining them",
         begin: |it| Box::pin(cordon_node(it)),
         ..NODE_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "replace the node of <member> after <duration>",
         older_words: Some("take away the node of <member> for <duration>"),
-        cause: "simulates a reclaimed spot instance: the node and its disks are lost, and a new \
-                node joins the same zone",
+        cause: "removes the node and its local disks immediately, as when a spot instance is \
+                reclaimed. After the duration, a new node joins the same zone",
         odds: 0.15,
         destroys_data: true,
         begin: |it| ready_future(replace_node(it)),
@@ -74,7 +75,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "remove the node of <member> permanently",
         older_words: Some("remove the node of <member> for good"),
-        cause: "simulates a hardware failure, or a node pool that scales down",
+        cause: "removes the node and its local disks without a replacement, as after a hardware \
+                failure or a node pool scale-down",
         odds: 0.15,
         destroys_data: true,
         begin: |it| it.world.remove_node(it),

@@ -89,7 +89,7 @@ pub(super) async fn install_older_crd(it: &ActiveFault) -> WorldResult {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
     it.kubernetes()?;
     if it.world.adapter().is_some() {
-        return Err(unsupported_error(": this fault works only with this project's CRD"));
+        return Err(unsupported_error(". This fault works only with this project's CRD"));
     }
     let (kube, namespace) = (it.world.kube(), it.namespace.clone());
     let current = crd_api(&kube).get(CRD_NAME).await;
@@ -111,7 +111,8 @@ pub(super) async fn install_older_crd(it: &ActiveFault) -> WorldResult {
             restore_pruned_fields(&kube, &namespace, &saved.1, revision).await
         }
     });
-    it.kubernetes()?.trace().record("fault", format!("the CRD is at revision {revision}"));
+    it.kubernetes()?.trace().record("fault", format!("applying the older revision {revision} of \
+                                                      the EtcdCluster CRD"));
     apply_crd(&it.world.kube(), &older).await
 }
 

@@ -25,36 +25,36 @@ const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill the operator",
-        cause: "simulates a crash, upgrade or eviction of the operator's pod",
+        cause: "kills the operator process, as in a crash, upgrade or eviction. The operator \
+                restarts after a short delay",
         begin: |it| it.world.kill_operator(),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "stop the operator for <duration>",
-        cause: "simulates a failure of the operator's node, or an operator Deployment that is \
-                scaled to zero",
+        cause: "keeps the operator down, as when its node fails or its Deployment is scaled to \
+                zero",
         begin: |it| it.world.stop_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "pause the operator for <duration>",
-        cause: "simulates an operator process that is suspended by a VM live migration or by CPU \
-                throttling",
+        cause: "suspends the operator process, as a VM live migration or CPU throttling would",
         begin: |it| it.world.pause_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "run two operators for <duration>",
-        cause: "simulates a duplicate operator installation, or a paused leader that resumes \
-                after another replica has taken over the Lease",
+        cause: "starts a second operator beside the first. This happens when the operator is \
+                installed twice, or when a paused replica resumes after losing the leader Lease",
         begin: |it| ready_future(run_second_operator(it, None)),
         ..OPERATOR_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "run a second operator of another version for <duration>",
         older_words: Some("run an operator of another build beside ours for <duration>"),
-        cause: "simulates a different operator version that runs on a developer's laptop or in a \
-                second installation",
+        cause: "starts a second operator that acts as a different version, such as one left \
+                running on a developer's laptop or in another installation",
         odds: 0.05,
         begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OlderOperatorInterceptor)))),
         ..OPERATOR_FAULT_DEFAULTS
@@ -62,7 +62,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The call is never sent.
     FaultDefinition {
         words: "kill the operator before its <nth> <call>",
-        cause: "simulates an operator crash in the middle of a sequence of writes",
+        cause: "kills the operator just before the given call, so the call is never sent. This \
+                simulates a crash partway through a sequence of writes",
         meets: |call| Some(operator_kill_coverage_key(CallTiming::Before, call)),
         begin: |it| ready_future(schedule_operator_kill(it, CallTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
@@ -70,7 +71,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The call takes effect, but the operator never sees the response.
     FaultDefinition {
         words: "kill the operator after its <nth> <call>",
-        cause: "simulates an operator crash in the middle of a sequence of writes",
+        cause: "lets the given call take effect, then kills the operator before the response \
+                arrives. This simulates a crash partway through a sequence of writes",
         meets: |call| Some(operator_kill_coverage_key(CallTiming::After, call)),
         begin: |it| ready_future(schedule_operator_kill(it, CallTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS

@@ -21,20 +21,21 @@ use crate::{
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill <member>",
-        cause: "simulates an etcd process that crashes or is OOM-killed",
+        cause: "kills the member's etcd process, as in a crash or an OOM kill",
         begin: |it| it.world.kill(it),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod of <member>",
-        cause: "simulates a pod deletion by a user or a controller",
+        cause: "deletes the member's pod, as a user or a controller might. The PVC is kept",
         begin: |it| Box::pin(delete_pod(it)),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "delete the pod and the PVC of <member>",
         older_words: Some("delete the pod and the volume of <member>"),
-        cause: "simulates a user who resets a member, or the replacement of a local disk",
+        cause: "deletes the pod and its PVC, so the member loses its data. This simulates a \
+                manual reset of the member or the replacement of a local disk",
         destroys_data: true,
         // Delete the PVCs first, so that they disappear as soon as the pod releases them.
         begin: |it| Box::pin(delete_claims(it).and_then(move |_| delete_pod(it))),
@@ -44,8 +45,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "delete the PVC of <member>",
         older_words: Some("delete the volume claim of <member>"),
-        cause: "simulates `kubectl delete pvc` on a PVC that is in use: the PVC stays in \
-                Terminating while the pod keeps running",
+        cause: "deletes the PVC while it is in use, like `kubectl delete pvc`. The PVC stays in \
+                Terminating, and the pod keeps running",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(async move { delete_claims(it).await.map(drop) }),
@@ -55,8 +56,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "force-delete the PVC of <member>",
         older_words: Some("force-delete the volume claim of <member>"),
-        cause: "simulates a user who removes the finalizer from a PVC that is stuck in \
-                Terminating",
+        cause: "deletes the PVC and removes its finalizers, as a user might when a PVC is stuck \
+                in Terminating. The PVC disappears, and the pod keeps running",
         odds: 0.15,
         destroys_data: true,
         begin: |it| Box::pin(force_delete_claims(it)),
@@ -64,14 +65,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
     FaultDefinition {
         words: "evict the pod of <member>",
-        cause: "simulates a node drain, or an autoscaler that removes the node",
+        cause: "requests the pod's eviction, as a node drain or an autoscaler would. A \
+                PodDisruptionBudget may reject the request",
         begin: |it| Box::pin(evict_pod(it.world.kube(), &it.namespace, &it.victim.pod)),
         ..DEFAULT_DEFINITION
     },
     FaultDefinition {
         words: "wipe the data of <member>",
         older_words: Some("lose the data of <member>"),
-        cause: "simulates a local disk that is empty after a restart",
+        cause: "erases the member's disk and kills etcd, as when a local disk comes back empty \
+                after a restart",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::erase)),
         ..DEFAULT_DEFINITION
@@ -79,8 +82,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The write-ahead log fails its checksum.
     FaultDefinition {
         words: "corrupt the data of <member>",
-        cause: "simulates a torn write, or a disk that acknowledges writes without persisting \
-                them",
+        cause: "corrupts the member's write-ahead log and kills etcd. This simulates a torn \
+                write, or a disk that acknowledges writes without persisting them",
         destroys_data: true,
         begin: |it| Box::pin(damage_disks_and_kill(it, Disk::corrupt_wal)),
         ..DEFAULT_DEFINITION
@@ -89,7 +92,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // after an hour at the earliest, when a scripted scenario is already over.
     FaultDefinition {
         words: "flip a bit in the database of <member>",
-        cause: "simulates silent corruption of a database page, in memory or on disk",
+        cause: "silently corrupts the member's database while etcd keeps running, as faulty \
+                memory or a faulty disk would",
         odds: 0.0,
         destroys_data: true,
         damage: Some(DamageKind::Database),
@@ -144,6 +148,6 @@ async fn damage_disks_and_kill(it: &ActiveFault, damage: fn(&Disk)) -> WorldResu
 
 fn flip_database_bit(it: &ActiveFault) -> WorldResult {
     let is_done = it.pods()?.runtime.corrupt_database(NAMESPACE, &it.victim.pod);
-    let why = "cannot corrupt the database: etcd is not running in the pod";
+    let why = "cannot corrupt the database because etcd is not running in the pod";
     is_done.then_some(()).ok_or_else(|| WorldOperationError::Etcd(why.to_owned()))
 }

@@ -22,7 +22,7 @@ const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
-        cause: "simulates restoring the member's volume from an older snapshot. The fault is \
+        cause: "kills etcd and restores the member's volume from an older snapshot. The fault is \
                 injected only if a majority of the voters would still have every committed Raft \
                 entry",
         odds: 0.3,
@@ -36,15 +36,16 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "lose an object in the backup store",
         older_words: Some("lose an object in the store of backups"),
-        cause: "simulates a deletion by a bucket lifecycle rule or by mistake: one snapshot, \
-                manifest or log file is lost permanently",
+        cause: "permanently deletes one random snapshot, manifest or log file from the backup \
+                store, as a bucket lifecycle rule or a user's mistake might",
         begin: |it| ready_future(remove_random_backup_object(it).map(drop)),
         ..BACKUP_OBJECT_FAULT_DEFAULTS
     },
     FaultDefinition {
         words: "delay an object in the backup store for <duration>",
         older_words: Some("delay an object in the store of backups for <duration>"),
-        cause: "simulates out-of-order bucket replication: one backup file is missing for a while",
+        cause: "hides one random backup file until the fault ends, as when a bucket replicates \
+                files out of order",
         begin: |it| ready_future(hide_backup_object_temporarily(it)),
         ..BACKUP_OBJECT_FAULT_DEFAULTS
     },
@@ -95,7 +96,7 @@ fn remove_random_backup_object(
     let chosen = choose_backup_object(it.pods()?, &mut it.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
-        it.kubernetes()?.trace().record("fault", format!("the store lacks {}", object.key));
+        it.kubernetes()?.trace().record("fault", format!("removed {} from the backup store", object.key));
     }
     Ok(chosen)
 }

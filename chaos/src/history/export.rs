@@ -36,9 +36,11 @@ pub enum HistoryImportError {
     #[error("line {0} is neither a header nor an operation record: {1}")]
     Malformed(usize, #[source] serde_json::Error),
     /// The input starts with an operation instead of a header line.
-    #[error("line {0} comes before the first header; use a file from `scenarios run --history`")]
+    #[error("line {0} comes before the first header line. Use a file written by `scenarios run \
+             --history`")]
     NoHeader(usize),
-    #[error("history format {0} is not supported; export again in format {FORMAT_VERSION}")]
+    #[error("history format {0} is not supported. Export the history again with this build, which \
+             writes format {FORMAT_VERSION}")]
     Format(u32),
 }
 

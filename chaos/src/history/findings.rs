@@ -18,7 +18,7 @@ pub struct UndecidedCheck {
 
 impl fmt::Display for UndecidedCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "could not decide whether `{}` holds: {}", self.invariant, self.why)
+        write!(f, "could not decide whether `{}` holds, because {}", self.invariant, self.why)
     }
 }
 

@@ -30,7 +30,8 @@ pub fn check(history: &History) -> Vec<Violation> {
             }
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
                 format!(
-                    "at revision {revision}, but the write was acknowledged at revision {known}"
+                    "last modified at revision {revision}, but the write of that value was \
+                     acknowledged at revision {known}"
                 )
             }),
         };

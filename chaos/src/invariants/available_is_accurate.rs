@@ -25,7 +25,8 @@ impl Invariant for AvailableIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "the bug reports etcd-io/etcd-operator #358 and cozystack #367"
+        "bugs in other operators (etcd-io/etcd-operator issue #358 and cozystack/etcd-operator \
+         issue #367)"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -49,8 +50,8 @@ impl Invariant for AvailableIsAccurate {
         let lasted =
             self.claim.report_if_lasted_too_long(QUORUM_LOSS_REPORT_TIMEOUT, observed.at)?;
         Some(format!(
-            "the status reported Available {lasted} while only {answer} of {voters} voters \
-             responded"
+            "only {answer} of {voters} voters responded, but the status reported Available \
+             {lasted}"
         ))
     }
 }
@@ -78,8 +79,8 @@ mod tests {
         assert_eq!(rule.judge(&reported_available(2, &[1])), None);
         assert_eq!(rule.judge(&reported_available(20, &[1])), None);
         let evidence = rule.judge(&reported_available(23, &[1])).expect("a violation");
-        let expected = "the status reported Available for 21.0 s (from 2.0 s to 23.0 s; the \
-             limit is 20 s) while only 1 of 3 voters responded";
+        let expected = "only 1 of 3 voters responded, but the status reported Available for \
+             21.0 s (from 2.0 s to 23.0 s). At most 20 s is allowed";
         assert_eq!(evidence, expected);
         assert_eq!(rule.judge(&reported_available(24, &[1])), None, "it is reported once");
     }

@@ -14,7 +14,7 @@ impl Invariant for BackupsAreComplete {
     }
 
     fn source(&self) -> &'static str {
-        "the backup format, in which the manifest is written last"
+        "the backup format, which requires the snapshot to be stored before its manifest"
     }
 
     fn allow_for(&mut self, damage: DamageKind) -> bool {

@@ -51,7 +51,8 @@ impl Invariant for BackupsMatchMetadata {
     }
 
     fn source(&self) -> &'static str {
-        "a guarantee of this project"
+        "the operator's guarantee that a backup holds the data that its name and annotations \
+         indicate"
     }
 
     fn allow_for(&mut self, damage: DamageKind) -> bool {
@@ -101,8 +102,8 @@ impl BackupsMatchMetadata {
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
-                "EtcdBackup {name} changed after it completed: it first held revision {} of \
-                 cluster {}, and now holds revision {has} of cluster {}",
+                "EtcdBackup {name} changed after it completed. The backup first held revision {} \
+                 of cluster {}, and now holds revision {has} of cluster {}",
                 first.revision, first.cluster, content.cluster
             ));
         }
@@ -115,9 +116,9 @@ impl BackupsMatchMetadata {
         }
         if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
             return Some(format!(
-                "EtcdBackup {name} was taken too late for a pre-restore backup: it should hold \
-                 the data of the old cluster {:x}, but holds revision {has} of the restored \
-                 cluster {other:x}",
+                "EtcdBackup {name} was taken too late. It should hold the data of cluster {:x} \
+                 from before the restore, but holds revision {has} of the restored cluster \
+                 {other:x}",
                 backup.of_cluster.unwrap_or_default()
             ));
         }

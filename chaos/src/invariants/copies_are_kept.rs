@@ -28,7 +28,7 @@ impl Invariant for DataCopiesAreKept {
     }
 
     fn source(&self) -> &'static str {
-        "etcd documentation, Failure modes"
+        "the page \"Failure modes\" in the etcd documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -75,7 +75,7 @@ fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> 
     (after + unnoticed < needed).then(|| {
         format!(
             "the operator's call {} reduced the copies of the data from {before} to {after}, \
-             although the desired size is {wanted}",
+             although the desired cluster size is {wanted}",
             record.call
         )
     })

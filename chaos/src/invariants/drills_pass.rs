@@ -16,7 +16,7 @@ impl Invariant for DrillsPass {
     }
 
     fn source(&self) -> &'static str {
-        "GitLab's outage of 31 January 2017"
+        "GitLab's outage of 31 January 2017, in which none of five backup mechanisms worked"
     }
 
     /// Turns the invariant off after damage to a backup object or a database, since the restore test must then fail.

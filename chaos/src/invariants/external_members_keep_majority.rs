@@ -31,7 +31,8 @@ impl Invariant for ExternalMembersKeepMajority {
     }
 
     fn source(&self) -> &'static str {
-        "a guarantee of this project"
+        "the operator's guarantee that joining an existing etcd cluster does not harm that \
+         cluster"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -80,8 +81,9 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "after a learner was promoted, the external members (which the operator does not \
-                 manage) lost their majority: they are only {} of {} voters",
+                "after a learner was promoted, the external members lost their majority and are \
+                 only {} of {} voters. External members are those that the operator does not \
+                 manage",
                 original.len(),
                 voters.len()
             )

@@ -98,7 +98,8 @@ impl GracePeriodTimer {
 fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let (lasted, allowed) = (ended - began, allowed.as_secs());
-    format!("for {lasted:.1} s (from {began:.1} s to {ended:.1} s; the limit is {allowed} s)")
+    format!("for {lasted:.1} s (from {began:.1} s to {ended:.1} s). At most {allowed} s is \
+             allowed")
 }
 
 /// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
@@ -113,9 +114,9 @@ impl Violation {
     #[must_use]
     pub fn describe_invariant(&self) -> String {
         let source = invariant_citation(self.invariant)
-            .map(|source| format!("; this rule is based on {source}"));
+            .map(|source| format!(". This rule is based on {source}"));
         let at = self.at.as_secs_f64();
-        format!("{} (violated at {at:.1} s{})", self.invariant, source.unwrap_or_default())
+        format!("{} (violated at {at:.1} s){}", self.invariant, source.unwrap_or_default())
     }
 }
 

@@ -24,7 +24,7 @@ impl Invariant for NeighboursAreIsolated {
     }
 
     fn source(&self) -> &'static str {
-        "Kubernetes documentation, Multi-tenancy"
+        "the page \"Multi-tenancy\" in the Kubernetes documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -36,8 +36,8 @@ impl Invariant for NeighboursAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "the operator wrote to the tested cluster ({call}) on behalf of an EtcdCluster in \
-                 another namespace, although the allow-join annotation does not allow that"
+                "the operator sent {call} to the cluster under test on behalf of an EtcdCluster \
+                 in another namespace. That namespace is not listed in the allow-join annotation"
             )),
             _ => None,
         })

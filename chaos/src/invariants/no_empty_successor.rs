@@ -32,7 +32,8 @@ impl Invariant for NoEmptyReplacement {
     }
 
     fn source(&self) -> &'static str {
-        "the risk that a deployment tool deletes and recreates an EtcdCluster after a rejected update"
+        "the behaviour of deployment tools, which may delete and recreate an EtcdCluster when an \
+         update is rejected"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -27,7 +27,7 @@ impl Invariant for NoWriteStorm {
     }
 
     fn source(&self) -> &'static str {
-        "Kubernetes documentation, API Priority and Fairness"
+        "the page \"API Priority and Fairness\" in the Kubernetes documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -15,7 +15,7 @@ impl Invariant for OneMembershipChange {
     }
 
     fn source(&self) -> &'static str {
-        "Raft dissertation, 4.1; etcd documentation, Learner"
+        "section 4.1 of the Raft dissertation and the page \"Learner\" in the etcd documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -32,7 +32,7 @@ impl Invariant for PauseIsRespected {
     }
 
     fn source(&self) -> &'static str {
-        "a guarantee of this project"
+        "the operator's guarantee to respect a pause and to wait for maintenance approval"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

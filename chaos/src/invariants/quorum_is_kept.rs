@@ -88,7 +88,7 @@ impl Invariant for QuorumIsKept {
     }
 
     fn source(&self) -> &'static str {
-        "etcd documentation, Runtime reconfiguration; etcd #3477"
+        "etcd issue #3477 and the page \"Runtime reconfiguration\" in the etcd documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -70,7 +70,7 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
         let expected = "only 1 pods were running, but the status reported 3 ready members for \
-             4.0 s (from 1.0 s to 5.0 s; the limit is 3 s)";
+             4.0 s (from 1.0 s to 5.0 s). At most 3 s is allowed";
         assert_eq!(evidence, expected);
     }
 

@@ -40,7 +40,7 @@ impl Invariant for RemovedStaysRemoved {
     }
 
     fn source(&self) -> &'static str {
-        "etcd documentation, Runtime reconfiguration; etcd #20967"
+        "etcd issue #20967 and the page \"Runtime reconfiguration\" in the etcd documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -17,7 +17,7 @@ impl Invariant for ServicesSelectOnlyMembers {
     }
 
     fn source(&self) -> &'static str {
-        "Kubernetes documentation, Service"
+        "the page \"Service\" in the Kubernetes documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -46,8 +46,8 @@ impl Invariant for SingleClusterId {
                 continue;
             }
             return Some(format!(
-                "cluster ID mismatch: member {} is in cluster {:x}, but the resource's cluster \
-                 is {:x} (the ID that its members reported earlier)",
+                "cluster ID mismatch: member {} is in cluster {:x}, but the members of this \
+                 EtcdCluster earlier reported cluster {:x}",
                 pod.name, member.cluster, known.cluster
             ));
         }
@@ -72,7 +72,8 @@ mod tests {
         let mut rule = SingleClusterId::default();
         assert_eq!(rule.judge(&observation_with_cluster_id("a", 7)), None);
         let evidence = rule.judge(&observation_with_cluster_id("a", 8)).expect("a violation");
-        assert!(evidence.contains("in cluster 8, but the resource's cluster is 7"), "{evidence}");
+        let expected = "in cluster 8, but the members of this EtcdCluster earlier reported cluster 7";
+        assert!(evidence.contains(expected), "{evidence}");
     }
 
     #[test]

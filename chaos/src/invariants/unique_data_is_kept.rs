@@ -31,7 +31,7 @@ impl Invariant for UniqueDataIsKept {
     }
 
     fn source(&self) -> &'static str {
-        "etcd documentation, Disaster recovery"
+        "the page \"Disaster recovery\" in the etcd documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -89,9 +89,9 @@ impl UniqueDataIsKept {
             }
             self.was_dropped_by_recovery(record, *member).then(|| {
                 format!(
-                    "the operator's call {} deleted PVC {claim} of member {member:x}. That \
-                     member was left behind by a quorum recovery, so the PVC may have held \
-                     writes that the recovered cluster lacks",
+                    "the operator's call {} deleted PVC {claim} of member {member:x}. A quorum \
+                     recovery had rebuilt the cluster without that member, so the PVC may have \
+                     held writes that the recovered cluster lacks",
                     record.call
                 )
             })
@@ -148,7 +148,7 @@ mod tests {
             assert_eq!(rule.judge(&observation_with_call(volume_deletion(&[1]), replaced)), None);
             rule.judge(&observation_with_call(volume_deletion(&[2]), recovered()))
         };
-        assert!(check(true).expect("a violation").contains("left behind"));
+        assert!(check(true).expect("a violation").contains("rebuilt the cluster without that member"));
         assert_eq!(check(false), None, "it was removed");
     }
 

@@ -17,7 +17,7 @@ impl Invariant for UnownedObjectsUntouched {
     }
 
     fn source(&self) -> &'static str {
-        "Kubernetes documentation, Owners and Dependents"
+        "the page \"Owners and Dependents\" in the Kubernetes documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

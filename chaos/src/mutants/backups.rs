@@ -15,8 +15,9 @@ const RESTORE_ARGS_POINTER: &str = "/spec/initContainers/0/args";
 pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "revisions-go-back",
-        story: "restores a backup without bumping the etcd revision, so existing watchers hang \
-                while they wait for a revision that is now in the future (etcd #16028)",
+        story: "restores a backup without bumping the etcd revision. Existing watchers then hang, \
+                waiting for a revision that the restored cluster has not reached. Based on etcd \
+                issue #16028",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             let arguments = pod.pointer_mut(RESTORE_ARGS_POINTER).and_then(Value::as_array_mut);
@@ -29,8 +30,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "reads-any-member",
-        story: "takes the backup from any member, even one with stale data (seen in cozystack, \
-                which reads through the Service)",
+        story: "takes the backup from any member, even one with stale data. Seen in Cozystack's \
+                etcd operator, which takes backups through the Service",
         calls: NO_CALLS,
         how: Agents(agents::stale_read_bug),
     },
@@ -60,8 +61,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "backed-up-too-late",
-        story: "takes the pre-restore safety backup too late, so the backup holds the restored \
-                data instead of the data that was replaced",
+        story: "takes the safety backup after a restore instead of before, so the data that the \
+                restore replaced is not saved",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::back_up_after_restore),
     },
@@ -74,8 +75,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-its-own-advice",
-        story: "starts an empty cluster without approval, although an earlier cluster's PVCs still \
-             exist",
+        story: "starts an empty cluster without the user's approval, although an earlier \
+                cluster's PVCs still exist",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::self_approve_empty_start),
     },
@@ -106,14 +107,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "made-under-an-old-name",
-        story: "stores a new backup under the name of an existing one, so a recreated EtcdBackup \
-                no longer refers to its original data",
+        story: "takes a new backup when an EtcdBackup is recreated, instead of reusing the stored \
+                one. The same backup name then refers to different data",
         calls: NO_CALLS,
         how: Agents(agents::ignore_existing_backups_bug),
     },
     PlantedBug {
         name: "drill-in-the-way",
-        story: "gives the pods of a restore test (drill) the same label as the members, so a \
+        story: "gives the temporary pods of a restore test the same label as the members, so a \
                 user's Service routes clients to the test pods",
         calls: &["POST etcdclusters"],
         how: Object(|cluster, _| {
@@ -133,8 +134,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-history-for-all",
-        story: "keeps appending to the same continuous backup log after a quorum recovery, \
-                although the recovery may have lost writes",
+        story: "keeps appending to the old continuous backup log after a quorum recovery. The log \
+                may then hold writes that the recovered cluster has lost",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());

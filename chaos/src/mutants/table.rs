@@ -15,8 +15,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "voter-instead-of-learner",
         story: "adds members as voters instead of learners, so scaling from 1 to 2 loses quorum \
-                as soon as the second member is added (seen in this operator's Go predecessor and \
-                etcd #3477)",
+                as soon as the second member is added. Seen in an earlier Go version of this \
+                operator and in etcd issue #3477",
         calls: &["MemberAdd"],
         // `MemberAddRequest.isLearner` is field 2.
         how: Message(|mut message| {
@@ -28,42 +28,43 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "add-is-forgotten",
-        story: "treats a MemberAdd that timed out as successful (coreos/etcd-operator #564)",
+        story: "treats a MemberAdd that timed out as successful, so the member is never added. \
+                Based on coreos/etcd-operator issue #564",
         calls: &["MemberAdd"],
         how: PretendAfter(0),
     },
     PlantedBug {
         name: "promote-is-forgotten",
-        story: "stops promoting learners, so a stuck learner blocks all other changes \
-             (etcd-backup-restore #645)",
+        story: "stops promoting learners, so a stuck learner blocks all other changes. Based on \
+                issue #645 of the etcd-backup-restore project",
         calls: &["MemberPromote"],
         how: PretendAfter(1),
     },
     PlantedBug {
         name: "remove-is-forgotten",
-        story: "deletes pods without removing their members from etcd (seen in this operator's \
-                Go predecessor when scaling from 3 to 1)",
+        story: "deletes pods without removing their members from etcd. An earlier Go version of \
+                this operator did so when scaling from 3 to 1",
         calls: &["MemberRemove"],
         how: PretendAfter(0),
     },
     PlantedBug {
         name: "new-for-ever",
         story: "configures joining members with `initial-cluster-state: new` instead of \
-                `existing` (etcd #12227)",
+                `existing`. Based on etcd issue #12227",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("initial-cluster-state: existing", "initial-cluster-state: new"),
     },
     PlantedBug {
         name: "frozen-initial-cluster",
         story: "omits one member from `initial-cluster`, so etcd fails with `member count is \
-                unequal` (seen in this operator's Go predecessor)",
+                unequal`. Seen in an earlier Go version of this operator",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| rewrite_config_files(config, drop_last_initial_member)),
     },
     PlantedBug {
         name: "one-data-dir",
         story: "uses the same data directory for every member ID, so a replacement member starts \
-                with the removed member's data (cozystack #336)",
+                with the removed member's data. Based on cozystack/etcd-operator issue #336",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| {
             rewrite_config_files(config, |file| {
@@ -86,22 +87,22 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "config-is-late",
-        story: "stops updating the ConfigMap, so new members start with stale configuration (as \
-                if the operator's cache had stopped updating)",
+        story: "stops updating the ConfigMap, so new members start with stale configuration. A \
+                stuck cache in the operator would have this effect",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: PretendAfter(1),
     },
     PlantedBug {
         name: "pod-before-member",
-        story: "scales up the StatefulSet before adding the member (seen in this operator's Go \
-                predecessor when scaling from 3 to 5)",
+        story: "scales up the StatefulSet before adding the member to etcd. An earlier Go version \
+                of this operator did so when scaling from 3 to 5",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| add_replicas(set, 1)),
     },
     PlantedBug {
         name: "pod-goes-first",
-        story: "scales down the StatefulSet before removing the member from etcd (seen in many \
-                operators, such as zookeeper-operator #314)",
+        story: "scales down the StatefulSet before removing the member from etcd. Many operators \
+                have had this bug (for example, zookeeper-operator issue #314)",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, most| {
             let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -114,20 +115,22 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "ordered-pods",
         story: "starts each pod only after the previous one is ready. This deadlocks after a \
-                power loss, because the first pod needs quorum to become ready (gluster/gcs #74)",
+                power loss, because the first pod needs quorum to become ready. Based on \
+                gluster/gcs issue #74",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Text("\"Parallel\"", "\"OrderedReady\""),
     },
     PlantedBug {
         name: "hard-anti-affinity",
         story: "requires a separate node per member, so five members cannot be scheduled on three \
-             nodes (coreos #1211 and others)",
+                nodes. Based on coreos/etcd-operator issue #1211 and similar reports",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| require_anti_affinity(set)),
     },
     PlantedBug {
         name: "another-version",
-        story: "runs a different etcd version from the one in the spec (etcd-io/etcd-operator #327)",
+        story: "runs a different etcd version from the one in the spec. Based on \
+                etcd-io/etcd-operator issue #327",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
             let image = &mut set["spec"]["template"]["spec"]["containers"][0]["image"];
@@ -139,7 +142,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "restart-storm",
         story: "makes the liveness probe depend on quorum, so the probe fails during a leader \
-                election and the kubelet restarts all members (improbable #82)",
+                election and the kubelet restarts all members. Based on \
+                improbable-eng/etcd-cluster-operator issue #82",
         calls: STATEFUL_SET_PATCH_CALLS,
         how: Object(|set, _| {
             let container = &mut set["spec"]["template"]["spec"]["containers"][0];
@@ -171,21 +175,23 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "stuck-finalizer",
-        story: "sets a finalizer that is never removed (rancher/k3k #1169)",
+        story: "sets a finalizer on the ConfigMap and never removes it, so the ConfigMap cannot \
+                be deleted. Based on rancher/k3k issue #1169",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Object(|config, _| config["metadata"]["finalizers"] = json!(["etcd.etcd.io/stuck"])),
     },
     PlantedBug {
         name: "kept-volumes",
         story: "leaves the PVCs behind when the cluster is deleted, even if the spec asks to \
-                delete them (etcd-druid #1369)",
+                delete them. Based on issue #1369 of the etcd-druid operator",
         calls: &["PATCH persistentvolumeclaims", "POST persistentvolumeclaims"],
         how: Object(|claim, _| remove_owner_references(claim)),
     },
     PlantedBug {
         name: "unguarded-delete",
-        story: "deletes objects without a UID precondition (zookeeper-operator #312 and others, \
-             found by Sieve)",
+        story: "deletes objects without a UID precondition, so a newer object of the same name \
+                can be deleted by mistake. The Sieve testing tool found this bug in several \
+                operators (for example, zookeeper-operator issue #312)",
         calls: &["DELETE persistentvolumeclaims", "DELETE pods", "POST pods/eviction"],
         how: Object(|options, _| {
             remove_field(options, "preconditions");
@@ -194,14 +200,15 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "frozen-status",
-        story: "stops updating the EtcdCluster's status (cozystack #367, etcd-io #358)",
+        story: "stops updating the EtcdCluster's status. Based on cozystack/etcd-operator issue \
+                #367 and etcd-io/etcd-operator issue #358",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: PretendAfter(12),
     },
     PlantedBug {
         name: "ready-is-the-most",
-        story: "never lowers `readyReplicas`, so it can report four ready members with only \
-                three pods (seen in this operator's Go predecessor)",
+        story: "never lowers `readyReplicas`, so the status can report four ready members with \
+                only three pods. Seen in an earlier Go version of this operator",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, most| {
             let ready = &mut object["status"]["readyReplicas"];
@@ -211,8 +218,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "always-available",
-        story: "always reports Available=True (etcd-io/etcd-operator did so for 30 s while only \
-                one of three members was alive)",
+        story: "always reports Available=True, even without quorum. Seen in \
+                etcd-io/etcd-operator, which did so for 30 s while only one of three members was \
+                alive",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, _| {
             let conditions = object["status"]["conditions"].as_array_mut();
@@ -225,13 +233,15 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "old-generation",
-        story: "never updates `observedGeneration` (cozystack #350)",
+        story: "never updates `observedGeneration` in the status. Based on \
+                cozystack/etcd-operator issue #350",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, _| object["status"]["observedGeneration"] = json!(1)),
     },
     PlantedBug {
         name: "wrong-endpoint",
-        story: "publishes an unreachable client endpoint (etcd-io #371, #420)",
+        story: "publishes an unreachable client endpoint in the status. Based on \
+                etcd-io/etcd-operator issues #371 and #420",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Text(":2379\"", ":2378\""),
     },
@@ -258,7 +268,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "silence-is-loss",
-        story: "removes a member as soon as its pod is not ready (coreos/etcd-operator)",
+        story: "removes a member as soon as its pod is not ready. Seen in \
+                coreos/etcd-operator",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_unready_member),
     },
@@ -270,7 +281,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "claim-of-a-member",
-        story: "deletes the PVC of a current member because the member is unresponsive",
+        story: "deletes a member's PVC as soon as its pod is not ready, although the member still \
+                belongs to the cluster",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::delete_unready_member_pvc),
     },
@@ -283,20 +295,22 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "remove-to-grow",
-        story: "resizes volumes by removing each member before adding its replacement",
+        story: "handles a volume resize by removing each member before adding its replacement, \
+                which leaves too few copies of the data",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_member_on_volume_resize),
     },
     PlantedBug {
         name: "remove-to-change-class",
-        story: "changes the StorageClass by removing each member before adding its replacement",
+        story: "handles a StorageClass change by removing each member before adding its \
+                replacement, which leaves too few copies of the data",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::remove_member_on_class_change),
     },
     PlantedBug {
         name: "claim-template-is-kept",
         story: "never applies a new StorageClass, because volumeClaimTemplates are immutable and \
-                the StatefulSet is not recreated (etcd-druid #481)",
+                the StatefulSet is not recreated. Based on issue #481 of the etcd-druid operator",
         calls: &["DELETE statefulsets"],
         how: PretendAfter(0),
     },
@@ -341,8 +355,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "signed-before-trusted",
-        story: "uses certificates signed by a new CA before the members trust that CA \
-                (cert-manager #2478)",
+        story: "uses certificates signed by a new CA before the members trust that CA. Based on \
+                cert-manager issue #2478",
         calls: &["POST configmaps"],
         how: Object(|config, _| {
             for key in ["ca.crt", "peer-ca.crt"] {
@@ -374,8 +388,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-the-majority",
-        story: "promotes every learner that it adds to an external etcd cluster, so the external \
-                members lose their majority and a partition between the two sites can stop both",
+        story: "joins an external etcd cluster and promotes every new learner, so the original \
+                members lose their majority. A partition between the old and new members can then \
+                leave both sides without quorum",
         calls: NO_CALLS,
         how: Besides(extra_action_rules::promote_joined_learner),
     },
@@ -388,9 +403,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "asks-nobody-for-his-quota",
-        story: "adds members to an external etcd cluster with a smaller backend quota than the \
-                existing members have, so a new member raises a NOSPACE alarm that blocks all \
-                writes",
+        story: "joins an external etcd cluster, but gives the new members a smaller backend quota \
+                than the original members. A new member then raises a NOSPACE alarm that blocks \
+                all writes",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },
