@@ -64,10 +64,12 @@ pub const FENCED_ANNOTATION: &str = "etcd.etcd.io/fenced";
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("size(self.metadata.name) <= 45").message(
-        "metadata.name must have 45 characters or fewer: members and services are named after it"
+        "metadata.name must have 45 characters or fewer, because members and Services are named \
+         after the cluster"
     ),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
-        "metadata.name must begin with a letter and have only lower-case letters, digits and `-`: Services are named after it"
+        "metadata.name must begin with a letter and have only lower-case letters, digits and `-`, \
+         because Services are named after the cluster"
     ),
     // Only the name is validated here, because it cannot change on an existing object. Tools that force-apply a
     // manifest treat a rejection as an immutable field, delete the cluster and create an empty one. Spec errors are

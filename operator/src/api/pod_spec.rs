@@ -72,7 +72,8 @@ impl PodTemplate {
         let mut errors = Vec::new();
         if let Some(field) = RESERVED_POD_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
         {
-            errors.push(format!("{prefix}.{field} cannot be set: it is managed by the operator"));
+            errors.push(format!("{prefix}.{field} cannot be set, because the field is managed by \
+                the operator"));
         }
         let containers = array_items(&self.spec, "containers");
         for container in containers.filter(|it| it["name"] == ETCD_CONTAINER) {

@@ -75,7 +75,7 @@ impl EtcdUserSpec {
         let all = self.permissions.iter().enumerate();
         let ambiguous = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
         let messages = ambiguous
-            .map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix"));
+            .map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix, but not both"));
         let cluster = [("spec.clusterRef.name".to_owned(), self.cluster_ref.name.as_str())];
         [object_name_errors(cluster), SpecError::from_messages("spec.permissions", messages)]
             .concat()
@@ -140,8 +140,8 @@ impl BackupOptions {
             let (path, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
             if self.schedule.is_none() {
                 errors.push(format!(
-                    "{path} needs spec.backup.schedule, because the change log cannot be restored \
-                     or pruned without regular full backups. Set a schedule"
+                    "{path} needs spec.backup.schedule, because the archived writes cannot be \
+                     restored or pruned without regular full backups. Set a schedule"
                 ));
             }
             if continuous.interval_seconds().is_none() {
@@ -192,8 +192,8 @@ impl Restore {
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
             errors.push(format!(
-                "{path} must have exactly one source: backupRef, cluster, file or dataDir. Omit \
-                 `store` with backupRef, and set it with any other source"
+                "{path} must have exactly one source: backupRef, cluster, file or dataDir. With \
+                 backupRef, omit `store`. With any other source, `store` is required"
             ));
         }
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
@@ -236,8 +236,9 @@ impl Store {
             Some("has no credentials: set credentialsSecretRef or serviceAccountName")
         } else if provider.is_some_and(|it| google_token_audiences(it).is_none()) {
             Some(
-                "has a serviceAccountName but no valid provider: set workloadIdentityProvider \
-                 to projects/PROJECT/locations/LOCATION/clusters/CLUSTER on GKE, or to \
+                "has a serviceAccountName but no valid identity provider. On GKE, set \
+                 workloadIdentityProvider to \
+                 projects/PROJECT/locations/LOCATION/clusters/CLUSTER. Elsewhere, set it to \
                  projects/NUMBER/locations/global/workloadIdentityPools/POOL/providers/PROVIDER",
             )
         } else if account.is_some_and(|it| it.trim().is_empty()) {

@@ -100,8 +100,8 @@ pub(crate) fn describe_cron_error(text: &str) -> String {
             let mut alone = ["*"; 5];
             alone[at] = value;
             if alone.join(" ").parse::<Schedule>().is_err() {
-                let step = if value.contains('/') { "; write a step as */N or A-B/N" } else { "" };
-                return format!("correct the {name} field {value:?} (allowed: {range}{step})");
+                let step = if value.contains('/') { ". Write a step as */N or A-B/N" } else { "" };
+                return format!("correct the {name} field {value:?} (allowed: {range}){step}");
             }
         }
     }

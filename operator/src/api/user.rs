@@ -42,11 +42,12 @@ pub const MAX_USERS_PER_CLUSTER: usize = 1000;
     printcolumn(name = "Secret", type_ = "string", json_path = ".status.secretName"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("size(self.metadata.name) <= 63").message(
-        "metadata.name must have 63 characters or fewer: it is the common name of a certificate"
+        "metadata.name must have 63 characters or fewer, because it becomes the common name (CN) \
+         of the user's certificate"
     ),
     validation = Rule::new("!(self.metadata.name in ['root', 'client'])").message(
-        "metadata.name must not be root (reserved for the operator) or client (reserved for the \
-         cluster's shared client certificate)"
+        "metadata.name must not be root or client. These names are reserved for the operator and \
+         for the cluster's shared client certificate"
     ),
 )]
 #[serde(rename_all = "camelCase")]

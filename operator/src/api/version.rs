@@ -73,8 +73,8 @@ pub enum VersionChangeError {
     Skips { from: EtcdVersion, to: EtcdVersion },
     /// A member's patch release is too old to upgrade directly to the next minor release.
     #[error(
-        "upgrading to etcd {to} requires {least} or later, but a member runs {from}: set \
-         spec.version to the latest {}.{} release first", least.major, least.minor
+        "upgrading to etcd {to} requires {least} or later on every member, but a member runs \
+         {from}: set spec.version to the latest {}.{} release first", least.major, least.minor
     )]
     TooEarly {
         from: EtcdVersion,
@@ -100,7 +100,8 @@ pub enum VersionChangeError {
 
 /// Error for an etcd version with a known bug that can lose members or data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("etcd {version} has a known bug ({fault}): set spec.version to {least} or later")]
+#[error("etcd {version} has a known bug: {fault}. To avoid the bug, set spec.version to {least} \
+    or later")]
 pub struct KnownBugError {
     version: EtcdVersion,
     fault: &'static str,
@@ -265,8 +266,8 @@ impl EtcdVersion {
     pub fn known_issue_warning(self) -> Option<&'static str> {
         let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
         (first..=last).contains(&self).then_some(
-            "etcd 3.6.5 to 3.6.8 need up to 2.6 times the usual memory when there are many watches; \
-             this is fixed in 3.6.9",
+            "etcd 3.6.5 to 3.6.8 need up to 2.6 times the usual memory when there are many \
+             watches. This is fixed in 3.6.9",
         )
     }
 

@@ -39,9 +39,9 @@ pub(super) fn continuous_backup_condition(
     {
         let latest = backups.latest.as_ref().and_then(|it| Some((it.name.as_ref()?, it.time?)));
         let latest = latest
-            .map(|(name, time)| format!("; the latest full backup, {name}, was taken at {time}"));
+            .map(|(name, time)| format!(". The latest full backup, {name}, was taken at {time}"));
         let why = archiver.map_or("the log archiver pod does not exist", |it| {
-            it.why.as_deref().unwrap_or("the log archiver pod reports no reason")
+            it.why.as_deref().unwrap_or("the log archiver pod has not reported a cause")
         });
         let message = format!(
             "writes have not been archived since {since}: {why}{}",
@@ -53,8 +53,8 @@ pub(super) fn continuous_backup_condition(
     archiver?;
     let since = continuous_backup_status(backups)?.since?.0;
     let message = format!(
-        "every write is archived within seconds; point-in-time recovery can restore any time since \
-         {since} (retention: {keep})"
+        "every write is archived within seconds. Point-in-time recovery can restore the cluster \
+         to any time since {since}. The retention period is {keep}"
     );
     Some((true, "Continuous", message))
 }
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(condition(&away, "07:04:59"), Some((true, "Continuous")));
         assert_eq!(condition(&away, "07:05:00"), Some((false, "FallingBehind")));
         let (_, _, message) = backed_up_condition(&away, at("07:05:00")).expect("a condition");
-        let expected = "503 SlowDown; the latest full backup, b, was taken at";
+        let expected = "503 SlowDown. The latest full backup, b, was taken at";
         assert!(message.contains(expected), "{message}");
         // Nothing is reported before the archiver has run for the first time.
         let new = backups(stalled_archiver("07:00:00"), ContinuousStatus::default());

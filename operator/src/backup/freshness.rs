@@ -70,7 +70,7 @@ fn with_drill_warning(
 ) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
-        message = format!("{message}; warning from the last restore test (drill): {warning}");
+        message = format!("{message}. The last drill (restore test) ended with a warning: {warning}");
     }
     (holds, reason, message)
 }
@@ -90,7 +90,7 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
     let until = backup_stale_time(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
     let because = failing
-        .map_or_else(String::new, |why| format!("; a newer backup has not completed: {why}"));
+        .map_or_else(String::new, |why| format!(". The latest backup attempt has not completed: {why}"));
     let Some(name) = latest.name else {
         let is_normal = because.is_empty() && now < until;
         let note = if is_normal { ", which is normal for a new cluster" } else { because.as_str() };
@@ -104,7 +104,7 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
             format!("backup {name} has every write up to {last}{because}"),
         ));
     }
-    let message = format!("the latest backup, {name}, is too old: it was taken at {last}{because}");
+    let message = format!("the latest backup, {name}, is too old. It was taken at {last}{because}");
     Some((false, "TooOld", message))
 }
 

@@ -108,7 +108,7 @@ fn removed_field_message(field: &str) -> String {
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "set it in spec.podTemplate.spec of the EtcdCluster (some fields are not allowed)"
+        "set it in spec.podTemplate.spec of the EtcdCluster. Not every field is allowed there"
             .to_owned()
     };
     format!(

@@ -202,7 +202,7 @@ impl LeaderElector {
             Err(failed) => warn!(
                 lease = self.config.name,
                 error = error_chain_to_string(&failed),
-                "failed to release the leader election lease; it expires in {:?}",
+                "failed to release the leader election lease, which will expire in {:?}",
                 held.timings.duration
             ),
         }

@@ -20,7 +20,8 @@ pub enum ReconcileFailed {
     Caches(#[from] CachesClosed),
     /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(
-        "planner bug: the safety audit rejected the plan ({0}). The operator did not run the plan; please report this bug"
+        "planner bug: the safety audit rejected the plan, because {0}. The operator did not run \
+         the plan. Please report this bug"
     )]
     Unsound(AuditFinding),
     /// The Lease was lost, so another operator may already be acting.

@@ -54,9 +54,9 @@ impl CrdCompatibility {
         };
         if refused.record_rejection() {
             warn!(
-                "the CRD is older than this operator, so some status fields are omitted: \
-                 install the new one with `operator crd | kubectl apply --server-side \
-                 --force-conflicts -f -`"
+                "the CRD is older than this operator, so some status fields are omitted. Install \
+                 the new CRD with \
+                 `operator crd | kubectl apply --server-side --force-conflicts -f -`"
             );
         }
         reduced

@@ -89,10 +89,11 @@ impl fmt::Display for ExitCause {
             Self::Fenced => {
                 "it is stopped because it is listed in the annotation etcd.etcd.io/fenced"
             }
-            Self::DiskFull => "its volume is full, its data is there: raise spec.storage.size",
+            Self::DiskFull => "its volume is full, its data is there, and it needs more space. \
+                To fix this, raise spec.storage.size",
             Self::LeftBehind => {
-                "the cluster already runs a later minor release of etcd than this member: set \
-                 spec.version to the cluster's minor release"
+                "the cluster already runs a later minor release of etcd than this member. To fix \
+                 this, set spec.version to the cluster's minor release"
             }
             Self::Parted => {
                 "its Raft log has diverged from another member's, as happens when a volume is \
@@ -101,8 +102,8 @@ impl fmt::Display for ExitCause {
                  backup"
             }
             Self::NoAccess => {
-                "it cannot access its volume (permission denied): make the volume writable for the \
-                 pod's group (fsGroup)"
+                "it cannot access its volume (permission denied). Make the volume writable for \
+                 the pod's group (fsGroup)"
             }
         })
     }

@@ -34,20 +34,20 @@ pub enum DeferReason {
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
     /// No voter is reachable.
-    #[error("no member is reachable: {0}")]
+    #[error("the operator cannot send the request to any member: {0}")]
     NobodyToAsk(String),
     /// The StorageClass or the API server rejected the volume expansion.
     #[error(
         "Kubernetes rejected the volume expansion: {0}. Use a StorageClass with \
-         allowVolumeExpansion: true, or set spec.storage.size back to the value of \
-         status.volumeSize"
+         allowVolumeExpansion: true. To cancel the expansion instead, set spec.storage.size back \
+         to the value of status.volumeSize"
     )]
     VolumeNotGrown(String),
     /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "no node can mount the volume, but its node or zone may come back. If you know that the \
-         volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \
-         {pod}` to replace the member"
+        "no node can mount the volume now, but the node or zone that holds the volume may come \
+         back. If you know that the volume is permanently lost, run `kubectl delete pvc {claim}` \
+         and `kubectl delete pod {pod}` to replace the member"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.
@@ -57,7 +57,8 @@ pub enum DeferReason {
     )]
     NodeClosed(String),
     /// The PodDisruptionBudget currently allows no eviction.
-    #[error("{0} (another pod of this cluster has just been evicted, or is not ready yet)")]
+    #[error("another pod of this cluster has just been evicted, or is not ready yet. Kubernetes \
+        answered: {0}")]
     BudgetSpent(String),
     /// The member is leaving the client Service.
     #[error(
@@ -66,7 +67,8 @@ pub enum DeferReason {
     )]
     Draining { retry_in: Duration },
     /// The named object has changed since it was observed.
-    #[error("{0} has changed since it was read; the next reconcile reads it again")]
+    #[error("{0} has changed since the operator read it. The next reconcile will use the new \
+        state")]
     Stale(&'static str),
 }
 

@@ -207,7 +207,7 @@ fn summarize_external_member(
         },
         has_query_failed: None,
         healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
-        pod: format!("none, external member ({})", member.client_urls.join(", ")),
+        pod: format!("none, because this is an external member at {}", member.client_urls.join(", ")),
         volume: "not managed by this operator".to_owned(),
         tls: None,
     }
@@ -355,8 +355,8 @@ fn skipped_check_notes(
         (
             is_one_corrupt,
             "etcd has raised a CORRUPT alarm: one member's data differs from the others'. This \
-             command does not find out which member, because every member would have to hash all \
-             its keys",
+             command does not find out which member, because that would require every member to \
+             hash all its keys",
         ),
         (
             is_outdated,

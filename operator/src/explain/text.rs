@@ -81,8 +81,8 @@ fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Resul
     };
     match &tls.trusts {
         Some(list) => {
-            writeln!(f, "    tls     presents {shows}; trusts the CAs in ConfigMap {list}")
+            writeln!(f, "    tls     presents {shows}, and trusts the CAs in ConfigMap {list}")
         }
-        None => writeln!(f, "    tls     presents {shows}; requires no client certificate"),
+        None => writeln!(f, "    tls     presents {shows}, and requires no client certificate"),
     }
 }

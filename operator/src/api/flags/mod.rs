@@ -151,7 +151,7 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
         "initial-corrupt-check" => return Some(INITIAL_CORRUPT_CHECK_MESSAGE.to_owned()),
         "feature-gates" => {
             let advice = comma_separated_items(value).map(feature_gate_advice);
-            let advice: String = advice.map(|advice| format!("; {advice}")).collect();
+            let advice: String = advice.map(|advice| format!(". {advice}")).collect();
             return Some(format!("cannot be set directly{advice}"));
         }
         _ => {}
@@ -171,10 +171,9 @@ fn feature_gate_advice(item: &str) -> String {
     let gate = item.split_once('=').map_or(item, |(gate, _)| gate).trim();
     let flag = SUPPORTED_FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
     match (flag, gate) {
-        (Some((flag, ..)), _) => format!("instead of the feature gate {gate}, set the flag {flag}"),
+        (Some((flag, ..)), _) => format!("Instead of the feature gate {gate}, set the flag {flag}"),
         (None, "CompactHashCheck") => format!(
-            "instead of the feature gate {gate}, set \
-            spec.options.compactHashCheck"
+            "Instead of the feature gate {gate}, set spec.options.compactHashCheck"
         ),
         (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
         (None, _) => format!("{gate} is not supported: remove it"),
@@ -410,9 +409,9 @@ mod tests {
         assert_eq!(why("--experimental-initial-corrupt-check", "true"), message);
         assert!(why("--feature-gates", "InitialCorruptCheck=true").ends_with(message));
         let gates = "LeaseCheckpoint=true, CompactHashCheck=false,Other=true";
-        let advice = "cannot be set directly; instead of the feature gate LeaseCheckpoint, set \
-             the flag enable-lease-checkpoint; instead of the feature gate CompactHashCheck, \
-             set spec.options.compactHashCheck; Other is not supported: remove it";
+        let advice = "cannot be set directly. Instead of the feature gate LeaseCheckpoint, set \
+            the flag enable-lease-checkpoint. Instead of the feature gate CompactHashCheck, set \
+            spec.options.compactHashCheck. Other is not supported: remove it";
         assert_eq!(why("feature-gates", gates), advice);
     }
 }

@@ -212,8 +212,8 @@ fn handle_pod_success(
     let created = seen.backup.creation_timestamp().map(|it| it.0);
     let existed = created.is_some_and(|created| backup.time < created);
     let message = format!(
-        "the store already has a backup of this name, taken at {}: to take a new one, create an \
-         EtcdBackup with another name",
+        "the store already has a backup of this name, taken at {}. To take a new backup, create \
+         an EtcdBackup with another name",
         backup.time
     );
     let completed = if existed { backup.time } else { now };

@@ -18,7 +18,7 @@ pub(super) fn select_member_and_store(
     let member = select_snapshot_member(seen.backup, cluster, attempt).ok_or_else(|| {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "no member of EtcdCluster {name} is healthy: the backup will start when a member is \
+            "no member of EtcdCluster {name} is healthy. The backup will start when a member is \
              healthy"
         );
         (BackupWaitReason::NoHealthyMember, why)
@@ -37,9 +37,9 @@ fn resolve_cluster_and_store<'a>(
     let cluster = seen.cluster.ok_or_else(missing)?;
     if cluster.spec.encryption_unclear {
         return Err(format!(
-            "the backup waits so that it is not stored unencrypted: EtcdCluster {name} requests \
-             encryption, but has an invalid spec. Fix the errors in the EtcdCluster's Ready \
-             condition"
+            "EtcdCluster {name} requests encryption, but has an invalid spec. The backup is on \
+             hold, because it might otherwise be stored unencrypted. Fix the errors listed in the \
+             EtcdCluster's Ready condition"
         ));
     }
     let store = resolve_store(seen.backup, cluster)?;

@@ -87,7 +87,7 @@ impl CertificateReconciler<'_> {
             Ok(certificate) => certificate,
             Err(CertificateError::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
                 let why = "spec.tls.issuerRef is set, but cert-manager is not installed: install \
-                     it, or remove issuerRef";
+                    cert-manager, or remove issuerRef";
                 return Ok(IssuanceResult::from_error(why.to_owned()));
             }
             // Members keep their current certificate.
@@ -101,10 +101,10 @@ impl CertificateReconciler<'_> {
         let pending = issuing.or(unready);
         let waited = pending.and_then(|it| Some(self.now().duration_since(it.since?)));
         let IssuerReference { kind, name: signer, .. } = issuer;
-        let detail = pending.map_or("no status reported", |it| it.message.as_str());
+        let detail = pending.map_or("none reported", |it| it.message.as_str());
         let why = format!(
-            "cert-manager has not signed Certificate {name} with {kind} {signer} yet ({detail}). \
-             For details, see `kubectl describe certificaterequests`"
+            "cert-manager has not signed Certificate {name} with {kind} {signer} yet. Certificate \
+             status: {detail}. For details, see `kubectl describe certificaterequests`"
         );
         let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();

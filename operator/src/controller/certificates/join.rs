@@ -14,12 +14,12 @@ use crate::{
     validate::was_pruned_by_old_crd,
 };
 
-pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls: set \
-     spec.tls to {}, or to {mode: Preferred} if clients connect without TLS";
+pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls. If any \
+    client connects without TLS, set spec.tls to {mode: Preferred}. Otherwise, set spec.tls to {}";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members are \
-    removed, because they may not trust the new CAs. Remove those members within 120 days of the \
-    start of the rotation, or the peer certificates may expire";
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members (those \
+    not run by this operator) are removed, because they may not trust the new CAs. Remove those \
+    members within 120 days of the start of the rotation, or the peer certificates may expire";
 
 /// The parts of an EtcdCluster that determine how its join Secret is used.
 #[derive(Clone, Copy, Hash)]
@@ -105,8 +105,9 @@ impl<'a> JoinSettings<'a> {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
                 "the cluster's CAs were lost, and the external members may not trust the new peer \
-                 CA. Add peer.crt of Secret {ca_secret} to their --peer-trusted-ca-file and restart \
-                 them. Then delete this cluster's member pods one at a time"
+                 CA. Add peer.crt from Secret {ca_secret} to each external member's \
+                 --peer-trusted-ca-file, and restart those members. Then delete this cluster's \
+                 member pods one at a time"
             ));
         }
     }
@@ -132,7 +133,7 @@ impl<'a> JoinSettings<'a> {
         postponed
             .into_iter()
             .chain(self.client_ca_advice(credentials))
-            .reduce(|a, b| format!("{a}; {b}"))
+            .reduce(|a, b| format!("{a}. Also, {b}"))
     }
 
     /// Returns a warning if members trust the joined cluster's client CA and `trustJoinedCAForClients` is unset.
@@ -140,10 +141,10 @@ impl<'a> JoinSettings<'a> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
-                "any certificate signed by {names}, the CA of the joined cluster, is accepted as a \
-                 client certificate. Once clients have new certificates, set \
-                 spec.tls.trustJoinedCAForClients to false. To keep trusting that CA, set the \
-                 field to true"
+                "any certificate signed by {names} is accepted as a client certificate. That CA \
+                 comes from the cluster that this cluster joined. Once clients have new \
+                 certificates, set spec.tls.trustJoinedCAForClients to false. To keep trusting \
+                 that CA, set the field to true"
             )
         })
     }
@@ -177,9 +178,9 @@ impl CertificateReconciler<'_> {
         if before.is_none() && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged. The operator does not recreate it, because new \
-                 peer certificates would not work with the external members. Restore the Secret, \
-                 or recreate the original join Secret, including peer-ca.crt, and point \
-                 spec.bootstrap.join.secretRef at it",
+                 peer certificates would not work with the external members. Restore the Secret. \
+                 If you cannot, point spec.bootstrap.join.secretRef at a copy of the Secret used \
+                 for the join, including peer-ca.crt",
                 self.desired.identity.tls_secret_name()
             )));
         }

@@ -196,8 +196,8 @@ impl From<kube::Error> for CertificateError {
     fn from(error: kube::Error) -> Self {
         match &error {
             kube::Error::Api(answer) if answer.code == 403 => Self::Refused(format!(
-                "the operator lacks permission to manage certificates ({}): apply the \
-                 ClusterRole of this release",
+                "the operator lacks permission to manage certificates. To fix this, apply the \
+                 ClusterRole of this release. Kubernetes answered: {}",
                 answer.message
             )),
             _ => Self::Retry(error),
@@ -440,9 +440,9 @@ impl CertificateReconciler<'_> {
             let date = target.signers.clients.legacy_ca_rotation_time()?.strftime("%F");
             let secret = self.desired.identity.ca_secret_name();
             return Some(format!(
-                "many Java clients do not support the key type of the cluster's CA. The CA will be \
-                 replaced on {date}, or immediately if you delete Secret {secret}. Applications \
-                 must then reload their client Secret, or etcd rejects them"
+                "many Java clients do not support the key type of the cluster's CA. The CA will \
+                 be replaced on {date}. To replace it now, delete Secret {secret}. After the \
+                 replacement, etcd rejects applications until they reload their client Secret"
             ));
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
@@ -454,7 +454,7 @@ impl CertificateReconciler<'_> {
         let signer = own.issuer_name().unwrap_or_default();
         Some(if are_accepted {
             format!(
-                "any certificate signed by {signer} is accepted as a client certificate; set \
+                "any certificate signed by {signer} is accepted as a client certificate. Set \
                  spec.tls.trustIssuerForClients to true to keep accepting these certificates, or \
                  to false to reject them"
             )

@@ -232,7 +232,7 @@ pub(super) async fn reconcile_ownership(
             namespace,
             cluster = name,
             lease,
-            "this operator does not manage the cluster; make sure that a running operator shard \
+            "this operator does not manage the cluster. Make sure that a running operator shard \
              selects the cluster"
         );
     }

@@ -157,8 +157,9 @@ impl ReconcileRound<'_> {
         let name = user.name_any();
         if is_taken {
             let why = format!(
-                "etcd already has a user {name} that the operator did not create: delete it \
-                 with `etcdctl user delete {name}`, or choose another name"
+                "etcd already has a user {name} that the operator did not create. Give this \
+                 EtcdUser another name, or delete the existing user with \
+                 `etcdctl user delete {name}`"
             );
             UserCondition::not_ready("NameTaken", why)
         } else if !user.spec.refused.is_empty() {
@@ -168,7 +169,7 @@ impl ReconcileRound<'_> {
         } else {
             let mut parts = vec![diff::describe_permissions(&user.spec)];
             parts.extend(diff::user_warnings(&user.spec, oldest_member_version(observed)));
-            UserCondition { ready: true, reason: "UpToDate", message: parts.join("; ") }
+            UserCondition { ready: true, reason: "UpToDate", message: parts.join(". ") }
         }
     }
 
@@ -201,14 +202,15 @@ impl ReconcileRound<'_> {
             }
         }
         if !found.enabled && !target.is_empty() && !all_require_certs {
-            let why = "members are still being restarted to require client certificates";
+            let why = "the operator is still restarting the members so that they require client \
+                certificates";
             self.write_user_statuses(users, &UserCondition::not_ready("MembersRestarting", why))
                 .await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         if !found.enabled && !target.is_empty() && !observed.others.urls.is_empty() {
-            let why = "cannot enable etcd authentication while the cluster has external members, \
-                 because their clients have no certificates";
+            let why = "cannot enable etcd authentication while the cluster has external members \
+                (those not run by this operator), because their clients have no certificates";
             self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }

@@ -136,7 +136,7 @@ where
                 namespace,
                 name,
                 error,
-                "ignoring an {} that cannot be parsed; it may have been written for a newer \
+                "ignoring an {} that cannot be parsed. It may have been written for a newer \
                  operator version",
                 K::kind(&())
             );

@@ -27,8 +27,7 @@ use crate::{
     validate::image_repository,
 };
 
-const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "this cluster has no completed EtcdBackup that a drill (restore test) could restore; create a \
-     new backup";
+const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "this cluster has no completed EtcdBackup to restore. Create a new backup";
 
 impl Executor<'_> {
     /// Starts a drill (restore test) of `backup`. Returns the status to record, which is `started` on success.
@@ -59,8 +58,8 @@ impl Executor<'_> {
             self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
         if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
             let why = format!(
-                "the backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef, or remove \
-                 spec.backup.drill"
+                "the backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef. To turn \
+                 drills off instead, remove spec.backup.drill"
             );
             return Ok(failed(&backup.name_any(), why));
         }
@@ -85,8 +84,8 @@ impl Executor<'_> {
             started.clone()
         } else {
             let why = format!(
-                "the drill (restore test) needs to create EtcdCluster {name}, but an unrelated \
-                 EtcdCluster already has that name"
+                "the drill needs to create EtcdCluster {name}, but an unrelated EtcdCluster \
+                 already has that name"
             );
             failed(&backup, why)
         })

@@ -25,8 +25,8 @@ enum DrillHashComparison {
     Unknown(String),
 }
 
-const DRILL_PASSED_MESSAGE: &str = "the backup was restored and etcd started on it";
-const HISTORY_COMPACTED_MESSAGE: &str = "the backup was restored and etcd started on it, but the \
+const DRILL_PASSED_MESSAGE: &str = "the backup was restored and etcd started";
+const HISTORY_COMPACTED_MESSAGE: &str = "the backup was restored and etcd started. However, the \
     restored keys could not be verified, because etcd's history was compacted during the backup";
 
 impl Executor<'_> {
@@ -76,8 +76,8 @@ impl Executor<'_> {
         let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
-                "{DRILL_PASSED_MESSAGE}, but the restored keys could not be verified, because \
-                 EtcdBackup {backup} no longer exists and their expected hash is unknown"
+                "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
+                 because EtcdBackup {backup} no longer exists to provide the expected hash"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
@@ -91,7 +91,8 @@ impl Executor<'_> {
             }
             Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
-                    "{DRILL_PASSED_MESSAGE}, but verifying the restored keys timed out after {after:?}"
+                    "{DRILL_PASSED_MESSAGE}. However, verifying the restored keys timed out after \
+                     {after:?}"
                 );
                 return Ok(DrillHashComparison::Unknown(why));
             }
@@ -108,8 +109,8 @@ impl Executor<'_> {
             DrillHashComparison::Same
         } else {
             DrillHashComparison::Differs(format!(
-                "the keys restored from backup {backup} are not those that were backed up: their \
-                 hash at revision {revision} is {}, expected {hash}",
+                "the keys restored from backup {backup} are not those that were backed up. Their \
+                 hash at revision {revision} is {}, but the backup recorded {hash}",
                 restored.hash
             ))
         })

@@ -59,7 +59,7 @@ pub fn permissions_from_spec(spec: &EtcdUserSpec) -> Permissions {
     all
 }
 
-/// Describes an EtcdUser's permissions for its status, such as "may read /flags".
+/// Describes an EtcdUser's permissions for its status, such as "this user may read the key /flags".
 #[must_use]
 pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
     let one = |permission: &KeyPermission| {
@@ -69,13 +69,13 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
             Access::ReadWrite => "read and write",
         };
         match (&permission.key, permission.prefix.as_deref()) {
-            (Some(key), _) => format!("{what} {key}"),
+            (Some(key), _) => format!("{what} the key {key}"),
             (None, None | Some("")) => format!("{what} all keys"),
             (None, Some(prefix)) => format!("{what} keys that begin with {prefix}"),
         }
     };
     let all: Vec<String> = spec.permissions.iter().map(one).collect();
-    if all.is_empty() { "has no permissions".to_owned() } else { format!("may {}", all.join(", ")) }
+    if all.is_empty() { "this user has no permissions".to_owned() } else { format!("this user may {}", all.join(", ")) }
 }
 
 /// Returns warnings for the EtcdUser's status. `version` is the etcd version that a member runs, if known.
@@ -87,12 +87,13 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
     if let Some((version, better)) = version.and_then(|it| Some((it, it.watch_auth_fix_version()?)))
     {
         all.push(format!(
-            "a bug in etcd {version} lets this user watch keys beyond the end of its permitted range: \
-             set spec.version of the EtcdCluster to {better} or later"
+            "A bug in etcd {version} lets this user watch keys beyond the end of its permitted \
+             range. To fix this, set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "with authentication enabled, clients of etcd's JSON API (such as Patroni and \
-        APISIX) need both a password and the certificate json.crt from the cluster's client Secret";
+    let json = "Because authentication is enabled, clients of etcd's JSON API need both a \
+        password and the certificate json.crt from the cluster's client Secret. Patroni and \
+        APISIX are such clients";
     all.push(json.to_owned());
     all
 }
