@@ -30,9 +30,9 @@ pub enum LoadError {
     Unreadable { path: String, source: ReadTextError },
     /// No built-in scenario or file has this name.
     #[error(
-        "error: there is no scenario `{name}`, and no file of that name{}\n  run `scenarios \
-         list --short` to see all names, or give the path of a .scenario file",
-        .near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default()
+        "error: there is no built-in scenario or file named `{name}`{}\n  give the path of a \
+         .scenario file, or list the built-in scenarios with `scenarios list --short`",
+        .near.map(|near| format!("\n  did you mean `{near}`?")).unwrap_or_default()
     )]
     Unknown {
         name: String,
@@ -102,7 +102,7 @@ fn read_scenario_file(path: &Path) -> Result<String, ReadTextError> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_SCENARIO_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > MAX_SCENARIO_FILE_BYTES {
-        let why = "a scenario file may have at most 1 MiB: split it into several scenarios";
+        let why = "the file is too large. Split it into several scenarios of at most 1 MiB each";
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, why).into());
     }
     text::decode_text(&bytes)

@@ -158,7 +158,8 @@ impl<'a> ScenarioParser<'a> {
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
                 if known != VolumeTopology::default() {
-                    self.add_line_error(line, "a scenario can set the volume topology only once");
+                    self.add_line_error(line, "a scenario can have only one `volumes are \
+                        node-local` or `volumes in zones` line");
                 }
             }
             Statement::Unscripted => self.unscripted = true,
@@ -170,8 +171,8 @@ impl<'a> ScenarioParser<'a> {
             Statement::Environment(setting) => {
                 if let Some(earlier) = self.surroundings.environment.set(setting) {
                     let why = format!(
-                        "this setting is given twice (an earlier line says `{earlier}`); \
-                             remove one of the two lines"
+                        "this setting is already given by the earlier line `{earlier}`. Remove \
+                         one of the two lines"
                     );
                     self.add_line_error(line, why);
                 }

@@ -14,7 +14,8 @@ pub struct ScenarioOptions {
 /// Returns the error message for a scenario that passes although it is marked as known to fail.
 #[must_use]
 pub fn unexpected_pass_message(known: &str) -> String {
-    format!("the scenario passes but is marked `known to fail: \"{known}\"`: remove that line")
+    format!("the scenario passed, but its file has the line `known to fail: \"{known}\"`. If the \
+        bug is fixed, remove that line")
 }
 
 impl fmt::Display for ScenarioOptions {

@@ -21,8 +21,8 @@ pub fn cron_schedule(every: Span) -> Result<String, String> {
         Ok(format!("*/{} * * * *", millis / MINUTE_MS))
     } else {
         Err(format!(
-            "a cron schedule cannot repeat every {every}: use whole minutes that divide an hour \
-             or whole hours that divide a day, such as 10m or 6h"
+            "a cron schedule cannot repeat every {every}. Use a number of minutes that divides 60 \
+             or a number of hours that divides 24, such as 10m or 6h"
         ))
     }
 }

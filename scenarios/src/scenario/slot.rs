@@ -197,7 +197,7 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
         ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
         _ => {
             let expected = describe_expected_value("member");
-            return Err(format!("`{}` is not {}", texts.join(" "), expected));
+            return Err(format!("`{}` is not a valid fault target. Use {}", texts.join(" "), expected));
         }
     };
     Ok(SlotValue::Member(target))
@@ -221,13 +221,15 @@ fn parse_annotation_key(text: &str) -> Result<SlotValue, String> {
     let fine = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
     fine.then(|| SlotValue::Text(text.to_owned()))
-        .ok_or_else(|| format!("`{text}` is not an annotation key such as etcd.etcd.io/paused"))
+        .ok_or_else(|| format!("`{text}` is not a valid annotation key. Use a key such as \
+            etcd.etcd.io/paused"))
 }
 
 fn parse_title(text: &str) -> Result<SlotValue, String> {
     let fine = !text.trim().is_empty() && text.trim() == text;
     fine.then(|| SlotValue::Text(text.to_owned()))
-        .ok_or_else(|| "a title must not be empty, or start or end with whitespace".to_owned())
+        .ok_or_else(|| "the text in quotes must not be empty, and must not start or end with \
+            whitespace".to_owned())
 }
 
 /// Describes the value that a placeholder such as `<size>` expects, for error messages.
@@ -236,7 +238,7 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
         "size" => "a number of members",
         "ordinal" => "the number at the end of the pod's name",
         "seed" => "a seed",
-        "rate" => "a number per second",
+        "rate" => "a number of requests per second",
         "count" => "a number of requests",
         "keys" => "a number of keys",
         "mebibytes" => "a number of mebibytes",
@@ -256,11 +258,11 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
         }
         "peer" => "`the leader`, `a follower`, `a learner`, `member N` or `any member`",
         "nth" => "a position such as `next`, `2nd` or `3rd`",
-        "call" => "an operator call",
+        "call" => "an operator API call such as `MemberAdd`",
         "fault" => "a fault",
         "condition" => "a condition",
         "truth" => "`true` or `false`",
-        "kind" => "a kind of object",
+        "kind" => "a Kubernetes kind such as `ConfigMap`",
         _ => "a value",
     }
 }

@@ -171,7 +171,8 @@ impl ScenarioState {
 
     pub(super) fn require_unscripted(&self) -> Result<(), String> {
         let why =
-            "only unscripted scenarios allow this line: add `unscripted` before the first step";
+            "this line works only in unscripted mode, where actions may overlap in any order. Add \
+             the line `unscripted` before the first step";
         require_or_error(self.unscripted, why)
     }
 
@@ -180,9 +181,9 @@ impl ScenarioState {
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let why = "this line needs a point in time to restore to, which continuous backup must \
-            have archived: add `record a restore target` and `expect the restore target is \
-            archived within 5m` first";
+        let why = "this line needs a restore target (a point in time) that continuous backup has \
+            archived. Before this line, add `record a restore target` and then `expect the \
+            restore target is archived within 5m`";
         require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
@@ -196,7 +197,8 @@ impl ScenarioState {
             Beside { count, .. } => {
                 let size = self.require_second_cluster()?;
                 let why = format!(
-                    "the second cluster's desired size is {size} at this point, not {count}"
+                    "this line expects size {count}, but the second cluster's desired size is \
+                     {size} at this point"
                 );
                 require_or_error(*count == size, &why)
             }
@@ -234,8 +236,8 @@ impl ScenarioState {
             }
             OwnUntouched => require_or_error(
                 !self.own.is_empty(),
-                "the user owns no objects for this line to check: add `a ConfigMap named NAME \
-                 exists` first",
+                "this line has nothing to check, because the user owns no objects at this point. \
+                 Create one first with a line such as `a ConfigMap named NAME exists`",
             ),
             NoViolation => Ok(()),
         }
@@ -252,7 +254,8 @@ impl ScenarioState {
             BackupReadable => self.require_cluster().map(drop),
             Drilled { .. } => {
                 let size = self.require_cluster()?;
-                require_or_error(size > 0, "nothing is backed up while the cluster is at size 0")?;
+                require_or_error(size > 0, "no drill (restore test) can pass here, because \
+                    nothing is backed up while the cluster is at size 0")?;
                 let why = "no drills (restore tests) are scheduled at this point: add `schedule \
                      backups and drills every 2m` first";
                 require_or_error(self.has_drills, why)
@@ -278,7 +281,8 @@ impl ScenarioState {
     /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
-        let why = format!("the cluster's desired size is {size} at this point, not {count}");
+        let why = format!("this line expects size {count}, but the cluster's desired size is \
+            {size} at this point");
         require_or_error(count == size, &why)?;
         require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
         let why = "the cluster still has external members at this point: add `remove the external members` first";
@@ -290,8 +294,9 @@ impl ScenarioState {
         require_or_error(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
-                "this cluster's volumes are kept when it is deleted: use `expect only volumes \
-                 are left`, or end the `cluster` line with `, volumes deleted with it`"
+                "this cluster's volumes are kept when the cluster is deleted, so use `expect only \
+                 volumes are left`. To delete the volumes too, end the `cluster` line with `, \
+                 volumes deleted with it`"
             }
             VolumeRetention::Deleted => {
                 "deleting this cluster also deletes its volumes: use `expect nothing is left`"

@@ -51,7 +51,8 @@ pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
 
 fn validate_and_track_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
     state.require_cluster()?;
-    let why = "leave out the `spec` key: write `{size: 3}`, not `{spec: {size: 3}}`";
+    let why = "this YAML is merged into the spec, so leave out the `spec` key. Write `{size: 3}`, \
+        not `{spec: {size: 3}}`";
     require_or_error(action.yaml_argument().value().get("spec").is_none(), why)?;
     update_size_from_spec(state, action.yaml_argument().value());
     Ok(())
@@ -67,7 +68,8 @@ fn update_size_from_spec(state: &mut ScenarioState, spec: &Value) {
 
 pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value>",
-    meaning: "the user annotates the EtcdCluster; the value may contain placeholders such as ${clusterID}",
+    meaning: "the user annotates the EtcdCluster. VALUE may contain placeholders such as \
+        ${clusterID}",
     act: |user, cluster, it| {
         Box::pin(async move {
             let value = user.expand_placeholders(&cluster.name, it.annotation_value()).await?;
@@ -98,8 +100,8 @@ pub(crate) static REMOVE_ANNOTATION: ActionDefinition = ActionDefinition {
 
 pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
-    meaning: "the user applies this manifest of any Kubernetes object, as with `kubectl apply \
-         --server-side --force-conflicts`",
+    meaning: "the user applies this manifest, as with `kubectl apply --server-side \
+        --force-conflicts`. The object can be of any kind",
     tell: validate_and_track_manifest,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
@@ -144,8 +146,9 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "like `follow all advice`, but the user skips the command that approves restarts \
-         outside a maintenance window",
+    meaning: "from now on, the user runs each command that a status condition recommends, after \
+        this delay. The exception is the command that approves restarts outside a maintenance \
+        window",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };

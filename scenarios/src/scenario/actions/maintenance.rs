@@ -38,8 +38,8 @@ pub static RESUME: ActionDefinition = ActionDefinition {
 
 pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
     words: "require approval for restarts",
-    meaning: "the user makes restarts of healthy members wait for approval, by setting \
-         `spec.maintenance` with no windows and removing any earlier approval",
+    meaning: "the user sets `spec.maintenance.windows` to an empty list and removes any earlier \
+        approval. The operator then waits for approval before it restarts a healthy member",
     act: |user, cluster, it| {
         Box::pin(async move {
             user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, None).await?;
@@ -51,7 +51,8 @@ pub static REQUIRE_RESTART_APPROVAL: ActionDefinition = ActionDefinition {
 
 pub static APPROVE_RESTARTS: ActionDefinition = ActionDefinition {
     words: "approve restarts",
-    meaning: "the user allows restarts of healthy members for one day",
+    meaning: "the user annotates the EtcdCluster to let the operator restart healthy members \
+        during the next 24 hours",
     act: |user, cluster, _| {
         let now = user.now().to_string();
         Box::pin(user.annotate_cluster(&cluster.name, MAINTENANCE_ANNOTATION, Some(now)))

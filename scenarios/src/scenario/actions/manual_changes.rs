@@ -35,7 +35,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &ActionDefinition {
         words: "delete the ConfigMap by hand",
         is_manual_edit: true,
-        meaning: "the user deletes the members' configuration",
+        meaning: "the user deletes the ConfigMap that holds the members' configuration",
         act: |user, cluster, it| Box::pin(user.edit_owned_objects(cluster, it, CONFIG_MAPS, None)),
         ..ACTION_DEFAULTS
     },
@@ -85,8 +85,8 @@ pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
 
 pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
     words: "force-apply the original manifest",
-    meaning: "the original manifest is reapplied as with `kubectl apply --force`, which deletes \
-         and recreates the EtcdCluster if the API server rejects the update",
+    meaning: "the user reapplies the original EtcdCluster manifest. If the API server rejects the \
+        update, the EtcdCluster is deleted and recreated, as with `kubectl apply --force`",
     tell: |state, _| {
         state.require_cluster()?;
         state.reset_spec();
@@ -99,17 +99,17 @@ pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
 
 pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
     words: "force-apply an invalid manifest",
-    meaning: "a manifest with an invalid etcd version is applied as with `kubectl apply \
-         --force`, which deletes and recreates the EtcdCluster if the API server rejects the \
-         update",
+    meaning: "the user applies a manifest with an invalid etcd version. If the API server rejects \
+        the update, the user deletes the EtcdCluster and tries to recreate it, as `kubectl apply \
+        --force` does",
     act: |user, cluster, _| Box::pin(user.force_apply_invalid_version(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
 pub static RECREATE_BACKUP_OBJECTS: ActionDefinition = ActionDefinition {
     words: "recreate the EtcdBackups without their status",
-    meaning: "the EtcdBackups are recreated without status, as after a namespace restore or a copy \
-         with `kubectl get -o yaml`",
+    meaning: "the user recreates the EtcdBackups without their status, as happens when a \
+        namespace is restored or objects are copied with `kubectl get -o yaml`",
     tell: |state, _| state.require_backup(),
     act: |user, _, _| Box::pin(user.recreate_backup_objects()),
     ..ACTION_DEFAULTS
@@ -152,7 +152,8 @@ pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
 /// Deletes all member PVCs. They stay in `Terminating` while pods use them.
 pub static DELETE_PVCS: ActionDefinition = ActionDefinition {
     words: "delete all PVCs",
-    meaning: "the user deletes the PVCs of running pods; each PVC is removed once its pod is deleted",
+    meaning: "the user deletes the PVCs of running pods. Each PVC stays Terminating until its pod \
+        is deleted",
     tell: |state, _| {
         state.require_cluster()?;
         state.claims_go = true;

@@ -16,9 +16,9 @@ const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
 
 pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition {
     words: "create broken neighbours",
-    meaning: "creates three faulty EtcdClusters in another namespace: one has an invalid size \
-         and version, one refers to a backup named `?watch=true`, and one has a maintenance \
-         window that never opens (31 June)",
+    meaning: "creates three faulty EtcdClusters in another namespace. The first has an invalid \
+        size and version. The second refers to a backup with the invalid name `?watch=true`. The \
+        third has a maintenance window on 31 June, a date that does not exist",
     act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
@@ -40,16 +40,16 @@ pub(crate) static CREATE_NESTED_SPEC_NEIGHBOUR: ActionDefinition = ActionDefinit
 
 pub(crate) static CREATE_HANGING_NEIGHBOURS: ActionDefinition = ActionDefinition {
     words: "create a hanging neighbour <times> times",
-    meaning: "creates this many EtcdClusters in another namespace; each tries to join an etcd \
-         endpoint that accepts connections but never answers",
+    meaning: "creates this many EtcdClusters in another namespace. Each tries to join an etcd \
+        endpoint that accepts connections but never answers",
     act: |user, cluster, it| Box::pin(user.create_hanging_neighbours(cluster, it.number())),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
 
 pub(crate) static CREATE_JOINING_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour that joins the cluster",
-    meaning: "creates an EtcdCluster in another namespace, which tries to join the cluster under \
-         test without permission",
+    meaning: "creates an EtcdCluster in another namespace. That EtcdCluster tries to join the \
+        cluster under test without permission",
     act: |user, cluster, _| Box::pin(user.create_joining_neighbour(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };

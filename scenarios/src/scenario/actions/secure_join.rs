@@ -14,15 +14,16 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 ];
 
 fn require_external_tls(state: &ScenarioState) -> Result<(), String> {
-    let first = RUN_EXTERNAL_TLS_CLUSTER.words;
+    let first = RUN_EXTERNAL_TLS_CLUSTER.words.replace("<size>", "3");
     let why = format!("there is no external cluster with TLS at this point: add `{first}` first");
     require_or_error(state.has_external_tls, &why)
 }
 
 pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition {
     words: "start an external etcd cluster with TLS of size <size>",
-    meaning: "the user runs an external etcd cluster in which one CA signs server, peer and client \
-         certificates. An EtcdCluster that joins this cluster gets a Secret with that CA's key",
+    meaning: "the user starts an etcd cluster that the operator does not manage. One CA signs its \
+        server, peer and client certificates. An EtcdCluster that joins later gets a Secret with \
+        that CA's key",
     tell: |state, it| {
         state.has_external_tls = true;
         (RUN_EXTERNAL_CLUSTER.tell)(state, it)
@@ -34,11 +35,11 @@ pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition 
 
 pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition {
     words: "protect the external cluster with a password",
-    meaning: "the user enables etcd authentication, and clients log in as `root`. An EtcdCluster \
-         that joins gets a Secret with the password",
+    meaning: "the user enables authentication on the external etcd cluster, and clients log in as \
+        `root`. An EtcdCluster that joins later gets a Secret with the password",
     tell: |state, _| {
         state.require_no_cluster()?;
-        let first = RUN_EXTERNAL_CLUSTER.words;
+        let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
         let why = format!("there is no external cluster at this point: add `{first}` first");
         require_or_error(state.elsewhere > Some(0), &why)
     },
@@ -57,8 +58,8 @@ pub(crate) static WITHHOLD_PEER_CA_KEY: ActionDefinition = ActionDefinition {
 
 pub(crate) static TRUST_CLUSTER_PEER_CA: ActionDefinition = ActionDefinition {
     words: "make the external members trust the cluster's peer CA",
-    meaning: "the user adds the EtcdCluster's peer CA to the external members' trusted CAs, and \
-         restarts them one at a time",
+    meaning: "the user configures the external members to also trust the EtcdCluster's peer CA, \
+        and restarts those members one at a time",
     tell: |state, _| {
         state.require_cluster()?;
         require_external_tls(state)

@@ -9,8 +9,8 @@ use crate::scenario::{
 pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect <size> members|member within <duration>",
-        "the cluster has this many healthy voting members, they agree on the member list, and \
-         the EtcdCluster status reports the same",
+        "the cluster has this many healthy voting members, and they agree on the member list. The \
+         EtcdCluster status must match that list",
         |values| {
             build_member_count_expectation(values, |count, within| Expectation::Members {
                 count,
@@ -28,7 +28,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect <size> members|member for <duration>",
-        "the cluster keeps this many healthy voters, unchanged for the whole duration",
+        "the cluster has this many healthy voting members and stays unchanged for the whole \
+         duration",
         |values| {
             build_member_count_expectation(values, |count, lasting| Expectation::Stays {
                 count,
@@ -38,7 +39,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the second cluster at size <size> within <duration>",
-        "the second cluster has this many healthy voters, and its status matches",
+        "the second cluster has this many healthy voting members, and its EtcdCluster status \
+         reports them",
         |values| {
             build_member_count_expectation(values, |count, within| Expectation::Beside {
                 count,
@@ -78,7 +80,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
-        "the message of the most recently requested EtcdBackup contains this text",
+        "the status message of the most recently requested EtcdBackup contains this text",
         |values| {
             build_mentions_expectation(values, |text, within| Expectation::BackupNames {
                 text,
@@ -93,14 +95,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "the status reports that the continuous backup contains the revision saved by `record a \
-         restore target`",
+        "the EtcdCluster status shows that continuous backup has reached the etcd revision saved \
+         by `record a restore target`",
         |values| only_duration_argument(values).map(|within| Expectation::MomentStored { within }),
     ),
     expectation_with_args(
         "expect a drill passes within <duration>",
-        "the status reports one more successful drill (restore test); set DURATION to at least \
-         the drill interval plus one minute",
+        "the EtcdCluster status reports a new successful drill (restore test). Set DURATION to at \
+         least the drill interval plus one minute",
         |values| only_duration_argument(values).map(|within| Expectation::Drilled { within }),
     ),
     expectation_with_args(
@@ -139,25 +141,26 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the cluster recovers within <duration>",
-        "all members agree on the membership, and a new client is served. The check is skipped \
-         if all data is lost or the operator rejects a requested restore",
+        "all members agree on the member list, and the cluster serves a new client. The check is \
+         skipped if all data is lost or the operator rejects a requested restore",
         |values| build_oracle_expectation(Oracle::Recovers, values),
     ),
     expectation_with_args(
         "expect the cluster converges within <duration>",
-        "the cluster is Ready with its current spec; skipped if the operator rejects the spec",
+        "the cluster is Ready with its current spec. The check is skipped if the operator rejects \
+         the spec",
         |values| build_oracle_expectation(Oracle::Converges, values),
     ),
     expectation_with_args(
         "expect a new backup succeeds within <duration>",
-        "a new EtcdBackup completes; skipped unless the spec names a backup store that exists \
-         in the simulator",
+        "a new EtcdBackup completes. The check runs only if the spec names a backup store that \
+         exists in the simulator",
         |values| build_oracle_expectation(Oracle::BackupSucceeds, values),
     ),
     expectation_with_args(
         "expect the patch <yaml> has an effect within <duration>",
-        "the user patches the spec; the operator must then change a Kubernetes object or reject \
-         the spec",
+        "the user patches the spec. The operator must then either change a Kubernetes object or \
+         reject the spec",
         |values| match values {
             [Yaml(patch), rest @ ..] => {
                 build_oracle_expectation(Oracle::EditHasEffect(patch.clone()), rest)
@@ -167,7 +170,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the same objects as a new cluster within <duration>",
-        "the user creates a second cluster with the current spec; both must have the same Kubernetes objects",
+        "the user creates a second cluster from the first cluster's current spec. Both clusters \
+         must have the same Kubernetes objects",
         |values| build_oracle_expectation(Oracle::SameAsNew, values),
     ),
     expectation_without_args(
@@ -182,24 +186,25 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect the backed-up data is readable",
-        "the marker key has the value that `back up the cluster` wrote just before the latest \
-         backup",
+        "`back up the cluster` writes a marker key just before each backup. That key must have \
+         the value written for the latest backup",
         Expectation::BackupReadable,
     ),
     expectation_without_args(
         "expect the restore target is readable",
-        "every key recorded by `record a restore target` exists, with the recorded value or one \
-         that a client wrote later",
+        "every key saved by `record a restore target` exists. Each key has either its saved value \
+         or a value that a client wrote later",
         Expectation::MomentReadable,
     ),
     expectation_without_args(
         "expect the user's own objects are untouched",
-        "none of the user's own objects was modified, adopted or deleted",
+        "the objects created by `a KIND named NAME exists` were not modified, adopted or deleted",
         Expectation::OwnUntouched,
     ),
     expectation_without_args(
         "expect no invariant was violated",
-        "no invariant was violated at any time in the run so far",
+        "none of the safety checks (invariants) that run throughout the scenario has failed so \
+         far",
         Expectation::NoViolation,
     ),
 ];

@@ -13,22 +13,22 @@ use crate::scenario::{
 pub(super) static SENTENCES: &[Sentence] = &[
     header_line_with_args(
         "cluster <name> : size <size> , version <version>",
-        "declares the cluster; its volumes are kept when it is deleted",
+        "declares the EtcdCluster under test. Deleting this cluster keeps its volumes",
         |values| parse_cluster(values, VolumeRetention::Kept),
     ),
     header_line_with_args(
         "cluster <name> : size <size> , version <version> , volumes deleted with it",
-        "declares the cluster; its volumes are deleted with it",
+        "declares the EtcdCluster under test. Deleting this cluster also deletes its volumes",
         |values| parse_cluster(values, VolumeRetention::Deleted),
     ),
     header_line_with_args(
         "traffic : <rate> puts and <rate> reads per second over <keys> keys",
-        "client load that runs while the cluster exists",
+        "test clients send requests at these rates while the cluster exists",
         parse_traffic,
     ),
     header_line_with_args(
         "seed <seed>",
-        "the seed to use if the command line gives none",
+        "sets the random seed, unless the command line gives one",
         |values| match values {
             [Seed(seed)] => Some(Statement::Seed(*seed)),
             _ => None,
@@ -36,7 +36,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "inject the bug <name>",
-        "injects this deliberate bug into the operator; `scenarios planted` lists the names",
+        "injects this deliberate bug into the operator. To list the bug names, run `scenarios \
+         planted`",
         |values| only_text_argument(values).map(Statement::Planted),
     ),
     header_line_with_args(
@@ -47,8 +48,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "unscripted",
-        "allows actions in any order, and skips those that are impossible. The run fails if the \
-         operator rejects a valid spec, or if writes are lost that the user did not ask to discard",
+        "lets actions overlap in any order, as in randomly generated scenarios. Impossible \
+         actions are skipped. The run fails if the operator rejects a valid spec. It also fails \
+         if writes are lost, unless the user asked to discard them",
         Statement::Unscripted,
     ),
     header_line_without_args(
@@ -58,18 +60,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "the quota follows the volumes",
-        "etcd's database quota starts at 256 MiB and grows with the volume size; without this \
-         line the quota is fixed",
+        "etcd's database quota starts at 256 MiB and grows with the volume size. Without this \
+         line, the quota is fixed",
         Statement::QuotaFollows,
     ),
     header_line_without_args(
         "volumes are node-local",
-        "a pod can run only on the node that has its volume; losing the node loses the volume",
+        "a pod can run only on the node that has its volume. If the node is lost, so is the \
+         volume",
         Statement::VolumesIn(VolumeTopology::Node),
     ),
     header_line_without_args(
         "volumes in zones",
-        "nodes are spread over three zones; a pod can run only in its volume's zone",
+        "nodes are spread over three zones. A pod can run only in its volume's zone",
         Statement::VolumesIn(VolumeTopology::Zone),
     ),
     header_line_without_args(
@@ -101,36 +104,37 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "clock skew is up to <duration>",
-        "some node clocks run ahead and some behind; kubelets use these clocks for the \
-         timestamps in pod status",
+        "some node clocks run ahead and some behind. Kubelets use these clocks for the timestamps \
+         in pod status",
         |values| parse_duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(
         "Kubernetes is <factor> times slower",
-        "controllers, the scheduler and kubelets take this many times longer to react; by \
-         default a pod starts in about a second",
+        "controllers, the scheduler and kubelets take this many times longer to react. By \
+         default, a pod starts in about a second",
         |values| parse_number_setting(values, EnvironmentSetting::KubernetesSlowdown),
     ),
     header_line_with_args(
         "DNS answers are cached for <duration>",
-        "caches DNS answers, including NXDOMAIN, for this long; by default nothing is cached",
+        "caches DNS answers, including NXDOMAIN, for this long. By default, nothing is cached",
         |values| parse_duration_setting(values, EnvironmentSetting::DnsCache),
     ),
     header_line_with_args(
         "network latency is up to <duration>",
-        "sets the maximum one-way latency (default 1ms); the minimum is a fifth of that",
+        "each packet takes between 20% and 100% of DURATION to arrive. The default DURATION is \
+         1ms",
         |values| parse_duration_setting(values, EnvironmentSetting::Latency),
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
-        "sets how long a snapshot takes to upload or download. Transferring a backup's manifest \
-         or log file takes 1% as long",
+        "sets how long a snapshot takes to upload or download. A backup's manifest and log files \
+         each take 1% of that time",
         |values| parse_duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(
         "two operators share a Lease",
-        "runs two operator replicas with leader election; a fault that kills or pauses the \
-         operator hits the leader",
+        "runs two operator replicas with leader election. Faults that kill or pause the operator \
+         target the replica that holds the Lease",
         Statement::Environment(EnvironmentSetting::TwoOperators),
     ),
 ];

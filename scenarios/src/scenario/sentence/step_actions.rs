@@ -40,7 +40,8 @@ static SENTENCES: &[Sentence] = &[
     Sentence::new(
         "every <duration> : <fault>",
         &[FileSection::Step],
-        "injects the fault at this interval until `heal everything`, while the scenario continues",
+        "injects the fault at this interval while the scenario continues. The line `heal \
+         everything` stops the repetition",
         StatementBuilder::Action(parse_repeated_fault),
     ),
     Sentence::new(

@@ -28,8 +28,8 @@ impl KubeConnection {
         let mut config = config.map_err(|error| {
             let why = format_error_chain(&*error);
             WorldSetupError(format!(
-                "failed to find a Kubernetes cluster to connect to: {why}\n  pass --kubeconfig \
-                 FILE (and --context NAME), or set KUBECONFIG"
+                "failed to find a Kubernetes cluster to connect to: {why}\n  Set KUBECONFIG or \
+                 pass --kubeconfig FILE. To choose a context, pass --context NAME"
             ))
         })?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);

@@ -101,8 +101,9 @@ impl HostCommandTable {
         }
         let name = command.name();
         Err(unsupported_error(&format!(
-            " (this needs access to the host: define the command `{name}` in a file and pass it \
-             with --commands FILE; see scenarios/README.md)"
+            ". This fault needs a shell command that can access the nodes. Define the command \
+             `{name}` in a YAML file, as described in docs/harness/real-clusters.md. Pass that \
+             file with --commands FILE"
         )))
     }
 
@@ -115,7 +116,8 @@ impl HostCommandTable {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("timed out after {} s", COMMAND_TIMEOUT.as_secs()),
         };
-        Err(WorldOperationError::Host { doing: format!("`{line}` ({})", command.name()), why })
+        let doing = format!("the `{}` command from the --commands file (`{line}`)", command.name());
+        Err(WorldOperationError::Host { doing, why })
     }
 }
 
@@ -129,7 +131,7 @@ async fn run_shell(line: &str, env: &CommandEnv) -> io::Result<()> {
     }
     let stderr = String::from_utf8_lossy(&output.stderr);
     let last_line = stderr.trim().lines().last().unwrap_or("no output on stderr");
-    Err(io::Error::other(format!("{}: {last_line}", output.status)))
+    Err(io::Error::other(format!("{last_line} ({})", output.status)))
 }
 
 #[cfg(test)]

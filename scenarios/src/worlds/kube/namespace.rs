@@ -73,7 +73,7 @@ impl RunNamespace {
                  namespace, or omit --namespace to use a temporary one"
             ),
         };
-        Err(WorldSetupError(format!("failed to run in namespace {}: {why}", self.name)))
+        Err(WorldSetupError(format!("cannot run the scenario in namespace {}: {why}", self.name)))
     }
 
     /// Deletes what the run created and waits until it is gone. This includes the PVCs of `cluster` and of the objects
@@ -99,7 +99,8 @@ impl RunNamespace {
             Ok(Err(error)) => format_error_chain(&error),
             Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
         };
-        Err(format!("failed to clean up: {why}; to finish by hand, run `{by_hand}`"))
+        Err(format!("failed to clean up after the scenario: {why}. To finish by hand, run \
+            `{by_hand}`"))
     }
 
     async fn delete_run_objects(

@@ -43,7 +43,8 @@ async fn find_deployment_pod_selector(
     label: &str,
 ) -> Result<(Api<Pod>, String), WorldSetupError> {
     let failed = |why: String| {
-        WorldSetupError(format!("failed to find the operator by the label selector {label}: {why}"))
+        WorldSetupError(format!("failed to find the operator's Deployment with the label selector \
+            `{label}`: {why}"))
     };
     let found =
         Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
@@ -100,7 +101,8 @@ impl DeployedOperator {
     pub(super) fn describe(&self) -> String {
         if self.initial_pods.is_empty() {
             return format!(
-                "the deployed operator (no pod has the label {}, so crashes cannot be detected)",
+                "the deployed operator. Operator crashes cannot be detected, because no pod has \
+                 the label {}",
                 self.label
             );
         }
@@ -197,7 +199,7 @@ fn describe_last_termination(pod: &Pod) -> String {
     let ended = containers.find_map(|it| it.last_state.as_ref()?.terminated.as_ref());
     ended.map_or(String::new(), |ended| {
         let reason = ended.reason.as_deref().unwrap_or("reason unknown");
-        format!(": exit code {}, {reason}", ended.exit_code)
+        format!(". Its container exited with code {} ({reason})", ended.exit_code)
     })
 }
 
