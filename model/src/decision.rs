@@ -108,7 +108,7 @@ impl<'a> DecisionCache<'a> {
         let (_, _, plan) = self.run_planner(view);
         match (&plan.action, &plan.waiting) {
             (Some(action), _) => action.to_string(),
-            (None, Some(waiting)) => format!("waits: {}", waiting.reason()),
+            (None, Some(waiting)) => format!("wait ({})", waiting.reason()),
             (None, None) => "nothing to do".to_owned(),
         }
     }

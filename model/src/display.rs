@@ -13,7 +13,7 @@ impl fmt::Display for World {
             write!(f, ", {} pods", set.replicas)?;
         }
         if let Some(leader) = self.leader {
-            write!(f, ", leader {leader}")?;
+            write!(f, ", member {leader} is the leader")?;
         }
         for slot in ordinals() {
             self.write_member_state(f, slot)?;
@@ -50,13 +50,13 @@ impl World {
             },
             match (seen.pod, seen.template) {
                 (Pod::None, _) | (_, Template::Good) => "",
-                (_, Template::Old) => "outdated",
-                (_, Template::Bad) => "broken template",
+                (_, Template::Old) => "outdated pod template",
+                (_, Template::Bad) => "broken pod template",
             },
             match seen.claim {
                 Claim::None => "",
-                Claim::Bound => "volume",
-                Claim::Going => "volume terminating",
+                Claim::Bound => "PVC bound",
+                Claim::Going => "PVC terminating",
             },
             match seen.file {
                 File::None => "",
@@ -76,6 +76,6 @@ impl World {
         if labels.is_empty() {
             return Ok(());
         }
-        write!(f, "; {slot}: {}", labels.join(", "))
+        write!(f, "; member {slot}: {}", labels.join(", "))
     }
 }

@@ -86,7 +86,7 @@ fn progress_line(progress: &SearchProgress, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64().max(0.001);
     let (each_second, steps_each_second) = (*done as f64 / seconds, *steps as f64 / seconds);
     format!(
-        "{seconds:.0} s: {states} states, {done} expanded ({each_second:.0}/s), {steps} steps \
+        "{seconds:.0} s: {states} states found, {done} explored ({each_second:.0}/s), {steps} transitions \
          ({steps_each_second:.0}/s), depth {depth}, {pictures} planner calls"
     )
 }

@@ -165,7 +165,7 @@ impl Step {
     pub fn describe(&self, world: &World, decisions: &DecisionCache<'_>) -> String {
         let Self::Pass(pass) = self else { return self.to_string() };
         let view = OperatorView::from_world(world, pass.age, pass.unreachable);
-        format!("{self}: {}", decisions.describe_plan(&view))
+        format!("{self}. Its plan: {}", decisions.describe_plan(&view))
     }
 }
 
@@ -211,8 +211,8 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
     f.write_str(match pass.end {
         Whole => return Ok(()),
         WritesRejected => ", and the API server rejects every write except the status",
-        CrashAfterApply => ", applies its objects, then crashes before the planned action",
+        CrashAfterApply => ", applies the Kubernetes objects, then crashes before the planned action",
         CrashBeforeStatus => ", runs the planned action, then crashes before writing the status",
-        Late => "; its membership change returns an error, but etcd commits it later",
+        Late => " and gets an error for a membership change that etcd commits later",
     })
 }

@@ -356,7 +356,7 @@ impl TrustState {
         }
         for company in 0..=changes {
             if self.company.is_none_or(|now| now < company) {
-                let what = format!("the user supplies external certificate {company}");
+                let what = format!("the user supplies a certificate from external CA {company}");
                 step(what, &|it| it.company = Some(company));
             }
         }

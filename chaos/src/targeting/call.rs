@@ -91,7 +91,12 @@ impl FromStr for NthOccurrence {
         let digits = text.trim_end_matches(|c: char| c.is_ascii_lowercase());
         let number = if text == "next" { Some(1) } else { digits.parse().ok() };
         let nth = number.map(Self).filter(|nth| nth.0 > 0 && nth.to_string() == text);
-        nth.ok_or_else(|| format!("`{text}` is not one of `next`, `2nd`, `3rd`, `4th` and so on"))
+        nth.ok_or_else(|| {
+            format!(
+                "`{text}` does not say which operator call to wait for. Use `next`, `2nd`, `3rd`, \
+                 `4th` and so on"
+            )
+        })
     }
 }
 

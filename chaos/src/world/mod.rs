@@ -197,7 +197,7 @@ pub enum WorldOperationError {
     Etcd(String),
     #[error("failed to run {doing}: {why}")]
     Host { doing: String, why: String },
-    #[error("the world `{world}` cannot do this: {what}")]
+    #[error("the test environment `{world}` cannot do this: {what}")]
     CannotDo { world: &'static str, what: String },
 }
 

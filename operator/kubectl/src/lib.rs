@@ -112,7 +112,7 @@ impl Session {
         }
         PluginError::Refused(format!(
             "there is no EtcdCluster {name} in namespace {namespace}, but its PVCs still exist \
-             ({kept}). To reuse them, recreate the cluster; see `kubectl etcd manual \
+             ({kept}). To reuse them, recreate the cluster. For details, see `kubectl etcd manual \
              EarlierClusterKept`"
         ))
     }

@@ -71,7 +71,7 @@ pub async fn fence(
         });
     }
     fail_with_message(format!(
-        "failed to annotate EtcdCluster {name}: every attempt conflicted with another write; try again"
+        "failed to annotate EtcdCluster {name}: every attempt conflicted with another write. Try again"
     ))
 }
 

@@ -20,7 +20,7 @@ use crate::{
 pub async fn list_as_table(session: &Session, everywhere: bool) -> Result<String, PluginError> {
     let found = list_clusters(session, everywhere).await?;
     if found.is_empty() {
-        let place = if everywhere { String::new() } else { format!(" in {}", session.namespace) };
+        let place = if everywhere { String::new() } else { format!(" in namespace {}", session.namespace) };
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
     let ready = count_ready_pods(session, everywhere).await;

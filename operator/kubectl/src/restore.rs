@@ -67,7 +67,7 @@ pub async fn restore_with_timeout(
     }
     let id = cluster.status.as_ref().and_then(|it| it.cluster_id.as_ref()).ok_or_else(|| {
         PluginError::Refused(format!(
-            "EtcdCluster {name} has not been bootstrapped yet: to create it from a backup, set \
+            "EtcdCluster {name} has not been bootstrapped yet. To create it from a backup, set \
              spec.bootstrap.restore.backupRef"
         ))
     })?;
@@ -79,7 +79,7 @@ pub async fn restore_with_timeout(
     );
     if !confirm(&prompt) {
         return fail_with_message(
-            "the restore was not confirmed, so nothing was changed; confirm at the prompt, or \
+            "the restore was not confirmed, so nothing was changed. Confirm at the prompt, or \
              pass --yes",
         );
     }
@@ -88,7 +88,7 @@ pub async fn restore_with_timeout(
     let status = session.format_plugin_command("status", name);
     Ok(format!(
         "the operator accepted the restore of EtcdCluster {name}. Run {status} to follow the \
-         progress. To get the previous data back, restore the safety backup that the operator took \
+         progress. If you need the previous data back later, restore the safety backup that the operator took \
          beforehand\n"
     ))
 }
@@ -121,7 +121,7 @@ fn check_and_describe_point_in_time(
         text.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
-        let why = "point-in-time recovery needs spec.backup.continuous, which is not set: restore \
+        let why = "point-in-time recovery needs spec.backup.continuous, which is not set. Restore \
              an EtcdBackup or @latest instead";
         return fail_with_message(why);
     }
@@ -151,7 +151,7 @@ async fn check_and_describe_backup(
         ))
     })?;
     let of = &found.spec.cluster_ref.name;
-    let other = format!(" will get the data of ANOTHER cluster, {of}, and");
+    let other = format!(" will get the data of ANOTHER cluster, {of}. Its contents");
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {

@@ -99,7 +99,8 @@ fn format_outdated_status_note(cluster: &EtcdCluster) -> Option<String> {
     // Kubernetes also raises the generation when a deletion starts.
     (observed < current && cluster.metadata.deletion_timestamp.is_none()).then(|| {
         format!(
-            "The conditions below describe an older spec (generation {observed}, now {current}). \
+            "The conditions below describe an older spec (generation {observed}). The operator has \
+             not yet reported on generation {current}. \
              If this note persists, check that the operator is running, and read its log.\n\n"
         )
     })
@@ -230,7 +231,7 @@ mod tests {
             });
             format_outdated_status_note(&serde_json::from_value(cluster).unwrap())
         };
-        assert!(note(Some(2)).unwrap().contains("(generation 2, now 3)"));
+        assert!(note(Some(2)).unwrap().contains("(generation 2). The operator has not yet reported on generation 3."));
         assert_eq!(note(Some(3)), None);
         assert_eq!(note(None), None);
     }

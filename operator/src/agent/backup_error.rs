@@ -34,9 +34,9 @@ pub enum BackupError {
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup is older than the cluster, so it must refer to an existing backup, but none was found.
     #[error(
-        "this backup is not among the stored backups of cluster {0}. No new backup is taken, \
-         because the EtcdBackup predates the cluster. If the backup is stored elsewhere, restore \
-         it into a new cluster: point spec.bootstrap.restore at the original store, prefix, \
+        "this backup is not among the stored backups of cluster {0}. The EtcdBackup predates the \
+         cluster, so it refers to earlier data. No new backup is taken. To restore a backup stored \
+         elsewhere, create a cluster whose spec.bootstrap.restore names the original store, prefix, \
          namespace and cluster name"
     )]
     NotFound(String),

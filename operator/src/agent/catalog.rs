@@ -27,8 +27,8 @@ pub enum CatalogError {
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
     #[error(
-        "the store's credentials are not allowed to list the backups: grant s3:ListBucket (S3) or \
-         storage.objects.list (GCS) on the bucket"
+        "the store's credentials are not allowed to list the backups. Grant s3:ListBucket (S3) or \
+         storage.objects.list (GCS) on the bucket. The request failed with"
     )]
     NotListed(#[source] object_store::Error),
     #[error("failed to parse backup manifest {0}")]

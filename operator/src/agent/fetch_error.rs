@@ -55,7 +55,8 @@ pub enum FetchError {
         /// One matching backup for each cluster that had this name.
         found: Vec<StoredBackup>,
     },
-    #[error("{} is not covered by any backup of {cluster}{nearest}; available backups: {}", describe_restore_target(*.to), format_backup_list(.others))]
+    #[error("{} is not covered by any backup of {cluster}{nearest}. Available backups: {}",
+        describe_restore_target(*.to), format_backup_list(.others))]
     NoMoment {
         to: RestoreTarget,
         cluster: String,
@@ -103,8 +104,8 @@ pub enum FetchError {
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
-        "etcd did not start on the copy of data directory {0}: check `kubectl logs POD -c \
-         etcd`"
+        "etcd did not start on the copy of data directory {0}. To see why, run `kubectl logs POD -c \
+         etcd`. The last request to etcd failed with"
     )]
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
@@ -173,10 +174,10 @@ impl fmt::Display for NearestRestorableRevisions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.before, self.after) {
             (Some(before), Some(after)) => {
-                write!(f, " (the nearest restorable revisions are {before} and {after})")
+                write!(f, ". The nearest restorable revisions are {before} and {after}")
             }
             (Some(it), None) | (None, Some(it)) => {
-                write!(f, " (the nearest restorable revision is {it})")
+                write!(f, ". The nearest restorable revision is {it}")
             }
             (None, None) => Ok(()),
         }
@@ -208,8 +209,8 @@ impl fmt::Display for LatestStateIncomplete {
                 f,
                 ". If the store is still being replicated, wait for the file. Otherwise the file \
                  is lost. To accept the loss of all writes after revision {last}, set `to: {last}` \
-                 in spec.bootstrap.restore (for an in-place restore, replace `@latest` with \
-                 `@{last}` in the restore annotation)"
+                 in spec.bootstrap.restore. For an in-place restore, replace `@latest` with \
+                 `@{last}` in the restore annotation instead"
             ),
             None => f.write_str(
                 ". If the store is still being replicated, wait for the file. \
@@ -234,8 +235,8 @@ pub enum RawSnapshotError {
          `etcdctl snapshot save`"
     )]
     InUse(String),
-    #[error("data directory {folder} was not found on the volume{}: specify the directory that \
-         contains `member` as a subdirectory", format_found_instead_hint(.nearby))]
+    #[error("data directory {folder} was not found on the volume. Specify the directory that \
+    contains `member` as a subdirectory{}", format_found_instead_hint(.nearby))]
     NoDataDir {
         folder: String,
         /// Files near the missing data directory, listed to help the user correct the path.

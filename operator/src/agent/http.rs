@@ -135,8 +135,8 @@ where
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the store's certificate is not signed by a trusted CA: put the CA certificate in the \
-     store's Secret under the key ca.crt"
+    "the store's certificate is not signed by a trusted CA. Put the CA certificate in the store's \
+     Secret under the key ca.crt. The connection failed with"
 )]
 struct UntrustedCertificate(#[source] legacy::Error);
 

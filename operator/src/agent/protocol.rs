@@ -11,13 +11,13 @@ use crate::api::BackupWaitReason;
 
 /// Part of the error message that reports an encrypted backup without a decryption key. The caller puts a subject
 /// before this text, such as "the backup", and puts the name of the spec field to set after it.
-pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured: put the `age-keygen` key file in a \
-     Secret and reference it in";
+pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured. Put \
+    the `age-keygen` key file in a Secret, and name the Secret in";
 
 /// The end of the error message for this case: a backup has etcd authentication enabled, but the cluster to restore it
 /// into has no client certificates.
 pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so \
-     clients need certificates to log in: set spec.tls to enable client certificates, with mode Required";
+     clients need certificates to log in. Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "the operator does not know its own image, which it needs for backup and restore pods: start \

@@ -37,8 +37,8 @@ enum RestoreRequestError {
     #[error("the EtcdCluster was deleted")]
     Deleted,
     #[error(
-        "no restore was requested, because the EtcdCluster's status still shows an earlier request \
-         that has been withdrawn. Check that the operator is running, and try again"
+        "no restore was requested, because the operator has not yet cleared an earlier request from \
+         the EtcdCluster's status. Check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]

@@ -121,8 +121,7 @@ impl LogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if history != known {
             let what = format!(
-                "the cluster has history ID {history}, but the log has {known}. This ID changes \
-                 with each restore or quorum recovery"
+                "the cluster has ID and recovery count {history}, but the log was written for {known}"
             );
             return Err(ArchiverError::OtherHistory(what));
         }

@@ -230,8 +230,8 @@ impl LogArchiver<'_> {
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
-                "the store has no full backup since the cluster was last \
-                 created, restored or recovered (history ID {history})"
+                "the store has no full backup taken since the cluster was last created, restored or \
+                 recovered. The cluster ID and recovery count are now {history}"
             ));
         };
         let (last, origin) = (position.last, position.origin);

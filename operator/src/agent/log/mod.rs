@@ -45,7 +45,8 @@ pub struct HistoryId {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a valid cluster history ID")]
+#[error("{0:?} is not a valid cluster history ID. Expected a hexadecimal cluster ID, a hyphen and \
+    the number of quorum recoveries")]
 pub struct InvalidHistoryId(String);
 
 impl fmt::Display for HistoryId {

@@ -26,14 +26,14 @@ pub enum KeyFileError {
 pub enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef (for a new cluster, in \
-         spec.bootstrap.restore.identitySecretRef). On the command line, use --identity FILE"
+         Secret in spec.backup.identitySecretRef. For a new cluster, use \
+         spec.bootstrap.restore.identitySecretRef instead. On the command line, use --identity FILE"
     )]
     NotNamed,
     #[error(
-        "the Secret named in identitySecretRef (or the --identity file) is missing or has no \
-         {SECRET_KEY_PREFIX} line. Create the Secret from the `age-keygen` key file, without a \
-         passphrase"
+        "the Secret named in identitySecretRef is missing or has no {SECRET_KEY_PREFIX} line. Create \
+         the Secret from the `age-keygen` key file, without a passphrase. On the command line, check \
+         the --identity file instead"
     )]
     NoKey,
     /// Decryption failed, and a key file contains a malformed secret key, which may be the one that was needed.
@@ -46,7 +46,7 @@ pub enum DecryptionKeyError {
         line: usize,
     },
     #[error(
-        "it is encrypted with a different key. Add the secret key that was in use at backup time \
+        "the file is encrypted with a different key. Add the secret key that was in use at backup time \
          to the Secret named in identitySecretRef (or to the --identity file)"
     )]
     OtherKey,

@@ -106,7 +106,7 @@ impl ProxyRules {
 pub enum InvalidProxy {
     /// The value is not a URL.
     #[error(
-        "environment variable {0} is not a valid proxy URL: use a URL such as http://proxy.example.org:3128"
+        "environment variable {0} is not a valid proxy URL (such as http://proxy.example.org:3128)"
     )]
     NoAddress(&'static str, #[source] InvalidUri),
     #[error(

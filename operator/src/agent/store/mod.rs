@@ -62,8 +62,8 @@ pub enum StoreError {
     NotListed(#[source] object_store::Error),
     /// The bucket or container does not exist.
     #[error(
-        "{0} does not exist in the store: create it. If the endpoint URL includes the bucket or \
-         container name, remove the name from the endpoint instead"
+        "{0} does not exist in the store: create it. If it already exists and the endpoint URL \
+         includes its name, remove the name from the endpoint. The request failed with"
     )]
     NoBucket(String, #[source] object_store::Error),
     /// No store type is configured.
