@@ -151,7 +151,7 @@ async fn check_and_describe_backup(
         ))
     })?;
     let of = &found.spec.cluster_ref.name;
-    let other = format!(" will get the data of ANOTHER cluster, {of}. Its contents");
+    let other = format!(" will get the data of ANOTHER cluster, {of}, and");
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
