@@ -150,8 +150,8 @@ fn parse_report_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("scenario")) {
         return Err(
-            "this is a scenario file and would be overwritten by the report; give the option a \
-             path for the report, then list the scenario files",
+            "this is a scenario file and would be overwritten by the report. Put the report's \
+             path directly after the option, and the scenario files after that",
         );
     }
     Ok(path)

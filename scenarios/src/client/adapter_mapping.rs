@@ -48,7 +48,7 @@ impl User {
                 self.clusters_api().patch(&cluster.name, &dry_run, &Patch::Merge(patch)).await
                 && let Some(at) = status.message.find("unknown field")
             {
-                let doing = format!("apply the entry `{key}` of the adapter");
+                let doing = format!("apply the entry `{key}` of the adapter file");
                 let why = status.message[at..].to_owned();
                 return Err(WorldOperationError::Kubernetes { doing, why });
             }

@@ -133,8 +133,8 @@ impl User {
         let now = self.cluster_id(&name).await?;
         Ok((now == id || now.is_empty()).then(|| {
             format!(
-                "the restore has not finished: the \
-         status shows no new cluster ID yet (old ID: {id})"
+                "the restore has not finished. The status shows no new cluster ID yet (old ID: \
+                 {id})"
             )
         }))
     }

@@ -76,7 +76,8 @@ impl User {
         }
         let Some(secret) = self.etcd_user_secret.lock().clone() else {
             let conditions = &status["conditions"];
-            let why = format!("the EtcdUser has no certificate yet; its conditions: {conditions}");
+            let why = format!("the EtcdUser has no certificate yet. Its status conditions are \
+                {conditions}");
             return Ok(Some(why));
         };
         let mut client = match self.endpoint.connect_with_secret(&secret).await {
@@ -92,7 +93,7 @@ impl User {
             let should = if expected == WriteOutcome::Done { "succeeded" } else { "been denied" };
             format!("the EtcdUser's write to {key} {actual}, but should have {should}")
         });
-        Ok(wrong.reduce(|first, second| format!("{first}; {second}")))
+        Ok(wrong.reduce(|first, second| format!("{first}. Also, {second}")))
     }
 }
 

@@ -61,8 +61,8 @@ impl User {
                 return Ok(true);
             }
             if started.elapsed() >= MEMBER_WRITABLE_TIMEOUT {
-                let why = "no member accepts writes; add `expect N members` to the scenario before \
-                     this action";
+                let why = "no member accepts writes. To wait for the cluster, add `expect N \
+                    members` to the scenario before this action";
                 return Err(WorldOperationError::Etcd(why.to_owned()));
             }
             sleep(POLL_INTERVAL).await;

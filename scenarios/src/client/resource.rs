@@ -107,7 +107,7 @@ impl User {
         if let Some(adapter) = self.world.adapter() {
             resource = adapter_mapping::translate_manifest(adapter, &resource, self.etcd_image());
         }
-        serde_json::from_value(resource).context("write the EtcdCluster")
+        serde_json::from_value(resource).context("build the EtcdCluster manifest")
     }
 }
 

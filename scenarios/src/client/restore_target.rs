@@ -118,21 +118,20 @@ impl User {
         let status = &found.data["status"]["backup"]["continuous"];
         if status["following"] != true {
             return Ok(Some(format!(
-                "continuous backup is not following the cluster: status.backup.continuous is \
-                 {status}"
+                "continuous backup is not archiving the cluster's writes. The value of \
+                 status.backup.continuous is {status}"
             )));
         }
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "continuous backup does not reach back to {then}, the point in time to restore; \
-                 status.backup.continuous is {status}"
+                "continuous backup does not reach back to the restore target at {then}. The \
+                 value of status.backup.continuous is {status}"
             )));
         }
         let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
-            "the point in time to restore is so recent that continuous backup may not \
-             have archived it yet"
+            "the restore target is so recent that continuous backup may not have archived it yet"
                 .to_owned()
         }))
     }
@@ -198,21 +197,21 @@ impl User {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
                 return Ok(Some(format!(
-                    "key {key} is {is}, but at the recorded recovery point it was {was}"
+                    "key {key} is {is}. At the restore target, the key was {was}"
                 )));
             }
         }
         if let Some(key) = keys.keys().find(|key| exactly && !target.keys.contains_key(*key)) {
             let key = String::from_utf8_lossy(key);
             return Ok(Some(format!(
-                "key {key} was written after the recorded recovery point, so the restore should \
-                 have removed it, but it still exists"
+                "key {key} still exists after the restore, although it was created after the \
+                 restore target"
             )));
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but at the recorded \
-                 recovery point the TTL was {LEASE_TTL_SECS} s"
+                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but at the restore \
+                 target the TTL was {LEASE_TTL_SECS} s"
             )
         }))
     }

@@ -13,8 +13,8 @@ const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
     (
         "LearnerBehind",
-        "a learner would have to fall 1,000 Raft entries behind, but the test clients write so \
-         slowly that it is promoted or removed first",
+        "a learner would have to fall 1,000 Raft entries behind. The test clients write too \
+         slowly for that to happen before the learner is promoted or removed",
     ),
     (
         "LoginRequired",

@@ -108,8 +108,8 @@ impl CampaignStats {
         let left = for_all.into_iter().chain(time.map(|time| time.saturating_sub(wall))).min();
         let reached = self.coverage_target_count() - self.undercovered_targets(1).len();
         format!(
-            "{}{} runs, {} failed, {reached} of {} situations, {:.0} runs per core-minute, \
-             {} to go",
+            "{}{} runs, {} failed, {reached} of {} fault and state pairs tested, {:.0} runs per \
+             core-minute, {} to go",
             self.runs,
             total.map_or(String::new(), |total| format!(" of {total}")),
             self.unexpected_failure_count(),
@@ -173,7 +173,8 @@ mod tests {
         let minute = Duration::from_secs(60);
         let line = tally.progress_line(Some(120), None, minute, 2);
         let expected =
-            "30 of 120 runs, 0 failed, 1 of 2 situations, 15 runs per core-minute, 3 min to go";
+            "30 of 120 runs, 0 failed, 1 of 2 fault and state pairs tested, 15 runs per \
+             core-minute, 3 min to go";
         assert_eq!(line, expected);
         let line = tally.progress_line(None, Some(minute * 2), minute, 2);
         assert!(line.starts_with("30 runs, ") && line.ends_with(", 60 s to go"), "{line}");

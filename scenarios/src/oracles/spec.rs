@@ -124,8 +124,8 @@ impl SpecOracle {
         let evidence = observed.pods.iter().find_map(|pod| {
             let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
             Some(format!(
-                "member {} changed from etcd {frozen} to {version} without a maintenance \
-                 approval",
+                "member {} changed from etcd {frozen} to {version} without the user's approval, \
+                 which spec.maintenance requires",
                 pod.name
             ))
         })?;

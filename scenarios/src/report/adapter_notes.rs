@@ -30,7 +30,7 @@ impl AdapterNotes {
                  support it"
             )
         });
-        let unscored = self.unscored.iter().map(|it| format!("not scored: {it}"));
+        let unscored = self.unscored.iter().map(|it| format!("not scored: the operator {it}"));
         let lacking = self.not_modelled.iter().map(|it| {
             format!(
                 "the cause is possibly a simulator \

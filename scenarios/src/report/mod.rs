@@ -43,8 +43,8 @@ pub enum Verdict {
 }
 
 /// Failure reason under `--strict` for a run in which no client write was acknowledged.
-const NO_ACKNOWLEDGED_WRITE_MESSAGE: &str = "no write was acknowledged to the test clients, so the checks for \
-     lost data tested nothing";
+const NO_ACKNOWLEDGED_WRITE_MESSAGE: &str = "no write was acknowledged to the test clients, so \
+    the run could not check for data loss";
 
 /// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
 pub const EXIT_BAD_INPUT: u8 = 64;
@@ -215,7 +215,7 @@ pub fn explain_failure(violations: &[Violation], status_lines: &[String]) -> Vec
         }
         let again = match violations.iter().filter(is_alike).count() {
             1 => String::new(),
-            times => format!("; violated {times} times in all"),
+            times => format!(". The rule was violated {times} times in all"),
         };
         lines.push(format!("rule: {}{again}", violation.describe_invariant()));
     }

@@ -42,8 +42,8 @@ impl fmt::Display for UntestedFault {
             UntestedReason::HitNobody => "found no target when it was due",
             UntestedReason::Skipped => "was skipped (see the timeline for the reason)",
             UntestedReason::NothingExpected => {
-                "was not tested because no `expect` or `wait` \
-                 line after it gave it time to take effect"
+                "was not tested because it had no time to take effect. Add an `expect` or `wait` \
+                 line after the fault"
             }
         };
         let noun = if self.why == UntestedReason::Skipped { "scenario line" } else { "fault" };

@@ -118,7 +118,7 @@ impl ScenarioRun<'_> {
                     "no drill (restore test) has finished yet, or the last one failed".to_owned()
                 }
             };
-            Err(format!("{missing}; {}", describe_conditions(observed)))
+            Err(format!("{missing}. Currently {}", describe_conditions(observed)))
         };
         self.wait_until_observed(expectation, within.duration(), another).await
     }

@@ -84,8 +84,8 @@ impl ScenarioRun<'_> {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
             self.add_fault_note(format!(
-                "fault: a pod was replaced, so `{fault}` continues on \
-                 the new pod (between {now})"
+                "fault: a pod was replaced, so `{fault}` continues on the new pod. The fault now \
+                 applies between {now}"
             ));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
@@ -168,8 +168,7 @@ impl ScenarioRun<'_> {
         match self.user.inject_fault(cluster, fault, victim.as_ref()).await {
             Err(CannotDo { what, .. }) if self.skips_unsupported => {
                 self.add_timeline_note(format!(
-                    "skipped a fault that the test environment \
-                     (--world) cannot inject: {what}"
+                    "skipped a fault that this test environment cannot inject: {what}"
                 ));
                 return Ok(());
             }

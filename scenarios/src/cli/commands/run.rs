@@ -146,19 +146,19 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
     let process = options.world == WorldKind::Process;
     let kube = options.world == WorldKind::Kube;
     let text = if options.etcd.is_some() && !process {
-        "--etcd (the etcd binary) requires `--world process`; with any other --world, use \
+        "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
          --etcd-version"
     } else if options.etcd_version.is_some() && process {
         "--etcd-version does not apply to `--world process`, which runs the binary given by --etcd"
     } else if options.world != WorldKind::Sim && (options.jobs > 1 || options.timeout.is_some()) {
-        "--jobs and --timeout require `--world sim`; remove them. With any other --world, runs \
-         execute one at a time, and only the scenario's own timeouts apply"
+        "--jobs and --timeout require `--world sim`. With any other --world, runs execute one at \
+         a time, and only the scenario's own timeouts apply. Remove these options"
     } else if options.page.is_some() && options.seeds > 1 {
         "--page requires a single seed"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` accepts only one scenario and one seed, because a seed does not \
-         determine real-time behaviour; run the command once for each scenario, or use `--world \
-         sim`"
+        "`--world process` accepts only one scenario and one seed, because it runs in real time, \
+         where a seed cannot make a run repeatable. Run the command once for each scenario, or \
+         use `--world sim`"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
          recorded; remove --trace"

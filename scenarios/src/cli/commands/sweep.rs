@@ -44,7 +44,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     if scheduled_faults.is_empty() {
         let took = format_seconds(took);
         return Err(bad_input(format!(
-            "scenario {} ends after {took}, before the first fault would be injected: choose a \
+            "scenario {} ends after {took}, before the first fault would be injected. Choose a \
              shorter --every",
             entry.name
         )));
@@ -68,7 +68,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!("  more creations or deletions than in the run without the fault: {what}");
+                println!("  the fault caused extra creations or deletions: {what}");
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");
@@ -119,7 +119,7 @@ fn faults_at_intervals(
     if trigger != FaultTrigger::Now {
         return Err(bad_input(format!(
             "the sweep chooses when to inject the fault, so --fault cannot include a time or \
-             condition; write only `{fault}`"
+             condition. Instead, write only `{fault}`"
         )));
     }
     let every = every.duration().as_millis();

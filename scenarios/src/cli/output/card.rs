@@ -13,7 +13,7 @@ pub fn summarize_run(run: &ScoredRun) -> String {
         (None, true) => "does not converge".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => {
-            format!("{} s, but one of the scenario's faults was never injected", run.took_ms / 1000)
+            format!("converges in {} s, but one of the scenario's faults was never injected", run.took_ms / 1000)
         }
     };
     let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
@@ -39,7 +39,8 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
             text += &line("reproduce:", &run.reproduce);
         }
         for (scenario, sentence) in &card.not_offered {
-            text += &format!("{}, {scenario}: not offered: {sentence}\n", card.operator);
+            text += &format!("{}, {scenario}: not offered: {sentence}. This operator lacks that \
+                feature, so the scenario was skipped\n", card.operator);
         }
     }
     for card in cards {

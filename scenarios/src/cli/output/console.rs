@@ -169,9 +169,9 @@ impl ConsoleReporter {
 fn traffic_summary(report: &Report) -> Option<String> {
     let traffic = report.traffic?;
     Some(format!(
-        "clients: {} writes acknowledged, {} with unknown outcome; {} reads, {} unanswered; {} \
-         operations on keys shared between clients, {} with unknown outcome; \
-         longest time without an acknowledged write: {}",
+        "clients: {} writes acknowledged, {} with unknown outcome. {} reads answered, {} \
+         unanswered. {} operations on keys shared between clients, {} with unknown outcome. \
+         Longest time without an acknowledged write: {}",
         traffic.acknowledged,
         traffic.unknown,
         traffic.reads,

@@ -110,7 +110,7 @@ impl<'a> PassabilityChecker<'a> {
         };
         if !is_in_order {
             return Err(
-                "the check comes too early; the order must be `follow all advice`, `expect the \
+                "the check comes too early. The order must be `follow all advice`, `expect the \
                  cluster recovers`, `expect the cluster converges`, then other checks",
             );
         }

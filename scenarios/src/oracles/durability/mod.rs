@@ -48,8 +48,8 @@ pub(crate) const KEEPS_SAVED_WRITES_INVARIANT: &str =
 impl RecoveryRequestKind {
     fn name(self) -> &'static str {
         match self {
-            Self::QuorumRecovery => "the quorum recovery",
-            Self::Restore => "the in-place restore",
+            Self::QuorumRecovery => "the quorum recovery requested with",
+            Self::Restore => "the in-place restore requested with",
             Self::NewCluster => "creating a new cluster with",
             Self::ReuseVolumes => "reusing the volumes of cluster",
         }

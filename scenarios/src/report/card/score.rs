@@ -79,7 +79,7 @@ impl ScoreCard {
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
-            unread => format!("; data could not be read back in {unread} runs"),
+            unread => format!(". Data could not be read back in {unread} runs"),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
         let longest = |of: fn(&ScoredRun) -> u64| {
@@ -88,15 +88,17 @@ impl ScoreCard {
         let (gap, false_for) =
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
-        let gap = format!("; longest gap between acknowledged writes: {gap}");
-        let overcount = format!("; reported too many ready members for up to {false_for:.1} s");
-        let bad_manners = "left objects behind or modified objects it does not own";
+        let gap = format!(". Longest gap between acknowledged writes: {gap}");
+        let overcount = format!(". The status reported too many ready members for up to \
+            {false_for:.1} s");
+        let bad_manners = "the operator left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
         };
         let unscored: BTreeSet<&str> =
             self.runs.iter().flat_map(|it| &it.remarks.unscored).map(String::as_str).collect();
         let unscored = Vec::from_iter(unscored).join("; ");
+        let skipped = self.not_offered.len();
         let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
             line(CheckCategory::Data, "lost or put at risk", &unread),
@@ -104,7 +106,7 @@ impl ScoreCard {
             (CheckCategory::GetsThere.name(), self.convergence_summary()),
             line(CheckCategory::Status, "inaccurate for too long", &overcount),
             line(CheckCategory::Manners, bad_manners, ""),
-            ("not offered", format!("{} of the scenarios", self.not_offered.len())),
+            ("not offered", format!("{skipped} of the scenarios need unsupported features")),
             ("inconclusive", format!("{inconclusive} of the runs")),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
@@ -120,8 +122,8 @@ impl ScoreCard {
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
         let all = scenarios.len();
         format!(
-            "{always} of {all} scenarios converged in every run, {sometimes} in some runs, \
-             {never} in none"
+            "{always} of {all} scenarios converged in every run, {sometimes} only in some runs, \
+             and {never} in none"
         )
     }
 }
@@ -152,7 +154,7 @@ mod tests {
         let lines = BTreeMap::from_iter(card.summary_rows());
         assert_eq!(lines["inconclusive"], "1 of the runs");
         assert!(
-            lines["service"].ends_with("longest gap between acknowledged writes: not measured"),
+            lines["service"].ends_with("Longest gap between acknowledged writes: not measured"),
             "{lines:?}"
         );
     }

@@ -168,8 +168,8 @@ impl ScenarioRun<'_> {
         };
         if is_rejected {
             let why = format!(
-                "the operator has not accepted the requested source of data (a backup, an \
-                 external cluster or old PVCs). The Degraded condition has reason {reason}"
+                "the operator has not accepted the backup, external cluster or old PVCs that the \
+                 data should come from. The Degraded condition has reason {reason}"
             );
             return Some(DeadEnd(why));
         }
@@ -214,8 +214,8 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "only learners still have data. The status recommends restoring the database file of \
-             the volume of {}, but the simulator does not support such a restore",
+            "only learners still have data. The status recommends restoring the database file \
+             from the volume of {}, but the simulator does not support such a restore",
             named.name
         ))
     }
@@ -233,7 +233,7 @@ impl ScenarioRun<'_> {
                 )),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
-                    "the etcd version change needs a backup first, but the backup store in the \
+                    "the etcd version change is waiting for a backup. The backup store in the \
                      spec does not exist in the simulator"
                         .to_owned(),
                 ),

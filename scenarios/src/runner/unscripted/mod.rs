@@ -157,7 +157,7 @@ impl ScenarioRun<'_> {
     }
 
     fn log_followed_advice(&mut self, command: String) -> String {
-        let what = format!("follows the advice to {command}");
+        let what = format!("follows the advice in the status to {command}");
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
         self.emit_marker(MarkerKind::User, what, None);
         command

@@ -81,7 +81,7 @@ impl ScenarioRun<'_> {
             // If the store has a gap, the restore has to fail instead of stopping there.
             Value::Null => self.stored_revisions().map(|it| MinSurvivingRevision {
                 revision: it.highest,
-                because: "the latest state in the backup store had revision",
+                because: "the backup store had data up to revision",
             }),
             to => {
                 self.min_revision_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok()))

@@ -69,8 +69,8 @@ const CLUSTER_STOPPED_ERROR: &str = "the cluster has size 0 at this point: scale
 
 pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
     words: "restore the cluster in place",
-    meaning: "the user restores the last backup into the existing cluster; clients stop until the \
-         restore completes",
+    meaning: "the user restores the last backup into the existing cluster. Clients stop until \
+        the restore completes",
     tell: |state, _| {
         require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_backup()?;
@@ -84,8 +84,8 @@ pub static RESTORE_IN_PLACE: ActionDefinition = ActionDefinition {
 
 pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
     words: "enable continuous backup every <duration>",
-    meaning: "the user enables continuous backup: each write reaches the backup store within this \
-         time (1s to 5m)",
+    meaning: "the user enables continuous backup, which copies each write to the backup store \
+        within the given duration (1s to 5m)",
     tell: |state, it| {
         state.require_cluster()?;
         let seconds = it.duration_arg().duration().as_secs();
@@ -147,8 +147,8 @@ pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
 pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     words: "approve the pending request",
     also: Some("approve the recovery"),
-    meaning: "the user runs the `kubectl annotate` command that a status condition asks for, for \
-         example to approve a recovery from quorum loss",
+    meaning: "the user runs the `kubectl annotate` command that a status condition asks for, \
+        such as the command that approves a recovery from quorum loss",
     act: |user, cluster, _| Box::pin(user.set_requested_approval(&cluster.name)),
     ..ACTION_DEFAULTS
 };
@@ -187,8 +187,8 @@ pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
 
 pub static DELETE_FILLER_DATA: ActionDefinition = ActionDefinition {
     words: "delete the filler data",
-    meaning: "clients delete the data written by `fill the database`, and compact etcd; the database \
-         file keeps its size",
+    meaning: "clients delete the data written by `fill the database`, and compact etcd. The \
+        database file keeps its size",
     act: |user, cluster, _| Box::pin(user.delete_filler_data(&cluster.name)),
     ..ACTION_DEFAULTS
 };

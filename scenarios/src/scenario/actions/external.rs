@@ -23,9 +23,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. A ResourceQuota created \
-         this way requires a memory limit on pods, and a LimitRange requires PVCs of at least 5 \
-         GiB",
+    meaning: "the user creates an object that the operator does not own. If the object is a \
+        ResourceQuota, it requires every pod to have a memory limit. If it is a LimitRange, it \
+        requires every PVC to request at least 5 GiB",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
             let why = format!("a {own} already exists at this point");
@@ -129,7 +129,7 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create a second cluster of size <size>",
     meaning: "the user creates a second EtcdCluster, which no fault targets",
     tell: |state, it| {
-        let why = "the second cluster exists already at this point";
+        let why = "the second cluster already exists at this point";
         require_or_error(state.beside.is_none(), why)?;
         state.beside = Some(it.number());
         Ok(())
@@ -195,8 +195,8 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
          removal",
     tell: |state, _| {
         state.require_cluster()?;
-        let why = "there are no external members to remove at this point: the cluster has not joined \
-             an external etcd cluster";
+        let why = "there are no external members to remove at this point, because the cluster \
+            has not joined an external etcd cluster";
         require_or_error(state.guest, why)?;
         (state.guest, state.elsewhere) = (false, Some(0));
         // The members restart once the external cluster's peer CA has been rotated out.

@@ -63,7 +63,7 @@ impl SoakJournal {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             read => read.map_err(|error| {
                 bad_input(format!(
-                    "failed to read {}: {error}; omit --resume to start a new soak run",
+                    "failed to read {}: {error}. To start a new soak run, omit --resume",
                     path.display()
                 ))
             }),

@@ -93,8 +93,8 @@ impl SoakMetrics {
         for (name, help, count) in [
             (
                 "world_seconds",
-                "Time span of the client requests that have been checked (simulated time with \
-                 --world sim)",
+                "Seconds of the soak run for which the client requests have been checked \
+                 (simulated time with --world sim)",
                 seconds,
             ),
             (

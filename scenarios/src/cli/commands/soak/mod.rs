@@ -207,13 +207,13 @@ fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
 
 fn validate_options(options: &cli::SoakArgs) -> Result<(), CommandError> {
     let text = if options.etcd.is_some() && options.world != WorldKind::Process {
-        "--etcd (the etcd binary) requires `--world process`; with any other --world, use \
+        "--etcd (the etcd binary) requires `--world process`. With any other --world, use \
          --etcd-version"
     } else if options.planted.is_some() && options.world != WorldKind::Sim {
-        "planted bugs require `--world sim`; use it, or remove --planted"
+        "planted bugs require `--world sim`. Switch to `--world sim`, or remove --planted"
     } else if options.metrics.is_some() && options.world == WorldKind::Process {
         "--metrics is unreachable with `--world process`, which runs in a private network \
-         namespace; remove --metrics, and read soak.jsonl in the --out directory instead"
+         namespace. Remove --metrics, and read soak.jsonl in the --out directory instead"
     } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
         "the sum of --days and --hours must be between 0 and 3650 days"
     } else if options.days == 0.0 && options.hours == 0.0 {

@@ -285,8 +285,8 @@ impl<'a> SoakReporter<'a> {
         let page = journal.save_file(&format!("{name}.html"), &page)?;
         let (file, page) = (file.display(), page.display());
         Ok(vec![format!(
-            "scenario that replays the failed episode on a new cluster: {file}, HTML \
-         report: {page}"
+            "the scenario file {file} replays the failed episode on a new cluster. The HTML \
+             report is {page}"
         )])
     }
 }

@@ -11,8 +11,9 @@ use crate::fuzz::{
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_LISTED_SEEDS: usize = 50;
 
-const COVERAGE_INTRODUCTION: &str = "coverage of the operator's decision logic (gaps are normal \
- after little fuzzing, and count as a failure only with --require-coverage):";
+const COVERAGE_INTRODUCTION: &str = "coverage of the operator's decision logic is listed below. \
+    Gaps are normal after a short fuzzing run, and count as a failure only with \
+    --require-coverage.";
 
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
@@ -34,8 +35,8 @@ impl FailureEntry {
             details.push(format!("scenario shrunk to {faults} faults in {tried} attempts"));
         }
         if found.shrink_skipped {
-            let note = "not shrunk: --shrink-total was used up; to minimize the saved scenario, run \
-                 `scenarios shrink` on it";
+            let note = "not shrunk: --shrink-total was used up. To minimize the saved scenario, \
+                pass its file to `scenarios shrink`";
             details.push(note.to_owned());
         }
         Self {
@@ -105,8 +106,8 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
     let KnownFailureCause { cause, file, note, .. } = known;
     let seeds = format_seeds(&known.seeds);
     format!(
-        "known to fail: {note} (see {file}). This {} failure ({cause}) was hit by \
-     {seeds}",
+        "known to fail: {note} (see {file}). This {} failure occurred with {seeds}. Cause: \
+         {cause}",
         cause.verdict
     )
 }
@@ -132,7 +133,7 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
         format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
         line.push_str(&format!(
-            "; {} more are not counted, because their run failed before they were due",
+            ". This excludes {} faults that were not yet due when their run failed",
             faults.not_due
         ));
     }
@@ -158,7 +159,7 @@ impl CampaignResult<'_> {
         if self.options.require_coverage && missing > 0 {
             problems.push(format!(
                 "--require-coverage: {missing} of the planner's rules, actions and waiting \
-                 reasons were never reached; run more seeds, or extend the scenario generator"
+                 reasons were never reached. Run more seeds, or extend the scenario generator"
             ));
         }
         problems

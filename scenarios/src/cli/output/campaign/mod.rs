@@ -85,7 +85,7 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     let (reached, all) =
         (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
     let listed = if options.situations { "" } else { " (--situations lists them)" };
-    text += &format!("{reached} of {all} pairs of fault and cluster state tested{listed}\n");
+    text += &format!("{reached} of {all} pairs of fault and cluster state were tested{listed}\n");
     text += &format!(
         "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute\n",
         tally.simulated_days(),
