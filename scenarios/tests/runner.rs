@@ -339,7 +339,7 @@ fn what_becomes_of_the_users_own_objects_is_told() {
 #[test]
 fn a_broken_invariant_fails_safety_even_when_the_step_fails_otherwise() {
     let script = Script { forks_at: Some(1), ..Script::default() };
-    fails(script, Verdict::Safety, "the resource's cluster is ");
+    fails(script, Verdict::Safety, "this EtcdCluster earlier reported cluster ");
 }
 
 #[test]
@@ -355,7 +355,7 @@ fn a_world_that_cannot_do_a_step_says_which() {
     let (outcome, ..) = run(Script::default(), text);
     assert_eq!(outcome.verdict, Verdict::Crash);
     let reason = outcome.reason.expect("a reason");
-    let expected = "the world `scripted` cannot do this: slow down the disk of the leader for 5s";
+    let expected = "the test environment `scripted` cannot do this: slow down the disk of the leader for 5s";
     assert_eq!(reason, expected);
 }
 
@@ -425,8 +425,8 @@ fn a_fault_that_has_tested_nothing_is_told_with_why() {
              because `heal everything` followed immediately",
         ]
     );
-    let nobody = "the fault `kill the leader` was not tested because no `expect` or `wait` line \
-         after it gave it time to take effect";
+    let nobody = "the fault `kill the leader` was not tested because it had no time to take \
+         effect. Add an `expect` or `wait` line after the fault";
     assert_eq!(untested(" kill the leader"), [nobody]);
     assert_eq!(untested(" kill the leader\nfinally\n expect no invariant was violated"), [nobody]);
     assert!(untested(" kill the leader\n expect 1 member within 20s").is_empty());

@@ -184,7 +184,7 @@ async fn log_gap_error_names_the_nearest_restorable_revisions() {
         folders.store.delete(&lost).await.expect("it goes");
         let refused = fetch_snapshot(&folders, &["--to", &to(&noted[6])]).await.expect_err("a gap");
         let nearest =
-            format!("the nearest restorable revisions are {} and ", first_revision_of(&lost) - 1);
+            format!("The nearest restorable revisions are {} and ", first_revision_of(&lost) - 1);
         assert!(refused.contains(&nearest), "{refused}");
         let port = member.port.to_string();
         let job = ["backup", "--member", "127.0.0.1", "--port", &port, "--cluster", "shop/demo/u1"];

@@ -369,6 +369,6 @@ async fn data_dir_copy_includes_only_the_member_directory() {
     assert_eq!(found, ["copied/member/snap/db", "copied/member/wal/0-0.wal"]);
     let refused =
         folders.run_agent("", &["copy", "--folder", "data/member"]).await.expect_err("no");
-    assert!(refused.contains("specify the directory that contains `member`"), "{refused}");
+    assert!(refused.contains("Specify the directory that contains `member`"), "{refused}");
     assert!(refused.contains("data/member/snap/db"), "{refused}");
 }

@@ -173,7 +173,7 @@ fn members_keep_running_if_the_backup_cannot_be_decrypted() {
             store_private_keys(&stage, &[&AgeKey::new()]).await;
             wait_for_condition_text(
                 &stage,
-                &format!("(recipients: {}): it is encrypted with a different", key.public_key()),
+                &format!("(recipients: {}): the file is encrypted with a different", key.public_key()),
             )
             .await;
             assert_eq!(first_pod_uid(&stage).await, pod);
@@ -213,7 +213,7 @@ fn log_archiving_continues_across_key_changes() {
         store_private_keys(&stage, &[&new]).await;
         set_identity_secret_ref(&stage).await;
         let id = restore_in_place(&stage, &format!("@{moment}")).await;
-        wait_for_condition_text(&stage, ".jsonl.zst.age: it is encrypted with a different key")
+        wait_for_condition_text(&stage, ".jsonl.zst.age: the file is encrypted with a different key")
             .await;
         assert_eq!(first_pod_uid(&stage).await, pod);
         store_private_keys(&stage, &[&new, &old]).await;
@@ -264,7 +264,7 @@ fn drills_need_the_private_key_but_pruning_does_not() {
         assert_eq!(wait_for_drill(&stage).await["passed"], false);
         wait_for_condition_text(
             &stage,
-            "spec.backup.identitySecretRef, or remove spec.backup.drill",
+            "spec.backup.identitySecretRef. To turn drills off instead, remove spec.backup.drill",
         )
         .await;
         let (first, _) = files_with_suffix(&stage, ".db.zst.age").await.pop_first().unwrap();

@@ -356,7 +356,7 @@ fn backup_with_auth_is_rejected_without_tls() {
         let from_store = json!({"store": volume_store(), "cluster": "default/demo"});
         for from in [json!({"backupRef": {"name": "b"}}), from_store] {
             create_from_backup(&stage, 1, from).await;
-            let told = async || stage.condition("Degraded").await.2.contains("set spec.tls");
+            let told = async || stage.condition("Degraded").await.2.contains("Set spec.tls");
             stage.until("refused", told).await;
             stage.edit(json!({"tls": {}})).await;
             let serves = async || stage.status().await["phase"] == "Running";

@@ -115,7 +115,8 @@ fn a_duplicate_with_a_generated_name_is_caught() {
         Ok(())
     });
     let expected = "\
-the check failed with a restart after write 1 (create pods in default): the cluster settled in a different state \
+the check failed when the controller was restarted after write 1 (create pods in default): \
+the cluster settled in a different state \
 (- without the restart, + with it):
 after the setup:
   Pod default/child-*****

@@ -126,7 +126,7 @@ fn permissions_for_the_same_keys_are_merged() {
     assert_eq!(all, [Access::ReadWrite, Access::ReadWrite]);
     assert_eq!(
         describe_permissions(&spec),
-        "may read /flags, write /flags, read and write keys that begin with /a"
+        "this user may read the key /flags, write the key /flags, read and write keys that begin with /a"
     );
 }
 
