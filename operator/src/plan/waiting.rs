@@ -203,8 +203,8 @@ impl Waiting {
                 "FirstMembersStarting",
                 Start,
                 message!(
-                    "{}{answering} of {wanted} initial members are responding",
-                    format_if_present(trouble, |trouble| format!("{trouble}; "))
+                    "{answering} of {wanted} initial members are responding{}",
+                    format_if_present(trouble, |trouble| format!(". Details: {trouble}"))
                 ),
             ),
             Self::Restoring { trouble, fault } => {
@@ -214,7 +214,7 @@ impl Waiting {
             Self::RestorePending { why, fault } => (
                 "RestorePending",
                 fault_if(fault),
-                message!("the restore has not started yet, and the cluster is unchanged: {why}"),
+                message!("the restore has not started yet, and the cluster is unchanged. Reason: {why}"),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
@@ -223,13 +223,13 @@ impl Waiting {
                     "no majority of members is responding: {why}{}. The operator makes no changes \
                      until quorum returns{}",
                     parenthesized_suffix(trouble),
-                    format_if_present(advice, |advice| format!("; {advice}"))
+                    format_if_present(advice, |advice| format!(". Recovery advice: {advice}"))
                 ),
             ),
             Self::QuorumLost { loss, advice } => {
                 // Without a survivor, the advice continues the diagnosis before its instruction.
-                let separator = if loss.survivors.is_empty() { "; " } else { ". What to do: " };
-                let text = message!("quorum will not return by itself: {loss}{separator}{advice}");
+                let separator = if loss.survivors.is_empty() { ". Recovery advice: " } else { ". What to do: " };
+                let text = message!("quorum will not return by itself. {loss}{separator}{advice}");
                 ("QuorumLost", Fault, text)
             }
             Self::Recovering { member, trouble } => (
@@ -264,8 +264,8 @@ impl Waiting {
                 "VolumeClaimTerminating",
                 Fault,
                 message!(
-                    "the PVC of {member} was deleted: do not delete the pod, or its data will be \
-                     lost. The operator adds another member first, then replaces {member}"
+                    "the PVC of {member} was deleted, so do not delete the pod: the member's data would \
+                     be lost with it. The operator adds another member first, then replaces {member}"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
@@ -273,8 +273,8 @@ impl Waiting {
             }
             Self::Rollout { next, asked: true, why, .. } => {
                 let message = message!(
-                    "{next} will be restarted, as requested by the annotation \
-                     etcd.etcd.io/restart, once {why}"
+                    "the annotation etcd.etcd.io/restart requests a restart. {next} will be restarted \
+                     once {why}"
                 );
                 ("RollingOut", Step, message)
             }
@@ -288,15 +288,14 @@ impl Waiting {
                         None => "your approval, since no maintenance window will open".to_owned(),
                     },
                     format_if_present(unread, |word| format!(
-                        " (the annotation's current value {word:?} is not a valid timestamp)"
+                        ". That annotation's current value {word:?} is not a valid timestamp"
                     ))
                 ),
             ),
             Self::Rollout { change, done, total, next, why, .. } => {
                 let what = describe_rollout(change.as_ref());
                 let message = message!(
-                    "{what}: {done} of {total} members done; {next} is next \
-                     once {why}"
+                    "{what}: {done} of {total} members done. {next} will be restarted once {why}"
                 );
                 ("RollingOut", Step, message)
             }
@@ -321,9 +320,9 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "volumes of {wanted} are too small for the database of about {} MiB, plus the \
-                     WAL and the copy that defragmentation needs. Either set spec.storage.size \
-                     back to {has}, or delete keys, compact and defragment",
+                    "volumes of {wanted} are too small for the database of about {} MiB, plus the WAL \
+                     and the copy that defragmentation needs. Set spec.storage.size back to {has}. \
+                     Alternatively, shrink the database: delete keys, compact and defragment",
                     round_to_leading_digit(bytes.unsigned_abs() >> 20)
                 ),
             ),
@@ -331,28 +330,28 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. The operator shrinks \
-                     volumes only when you lower the size in a spec that matches them. First set \
-                     spec.storage.size to {has}. To shrink the volumes, wait until the cluster is \
-                     Ready, then lower the size again"
+                    "the spec asks for {wanted}, but the volumes have {has}. Before the operator shrinks \
+                     volumes, the spec must match their current size. First set spec.storage.size to \
+                     {has}. If you want smaller volumes, wait until the cluster is Ready, then lower \
+                     the size again"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the volumes have the StorageClass {has}, not {wanted}. The operator migrates \
-                     volumes only when you change the class in a spec that matches them. First \
-                     set spec.storage.storageClassName to {has}. To migrate, wait until the \
-                     cluster is Ready, then change the field again"
+                    "the volumes have the StorageClass {has}, not {wanted}. Before the operator migrates \
+                     volumes, the spec must match their current class. First set \
+                     spec.storage.storageClassName to {has}. To migrate, wait until the cluster is \
+                     Ready, then change the field again"
                 ),
             ),
             Self::Fenced { member, is_resized } => {
-                let size = is_resized.then_some(", and the cluster is not scaled in the meantime");
+                let size = is_resized.then_some(". The cluster is not scaled while the member is stopped");
                 let size = size.unwrap_or_default();
                 let message = message!(
-                    "{member} is stopped because the annotation {FENCED_ANNOTATION} lists \
-                     it{size}. Remove its name from the annotation to start the member again"
+                    "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}. To \
+                     start the member again, remove its name from the annotation"
                 );
                 ("Fenced", Fault, message)
             }
@@ -367,9 +366,9 @@ impl Waiting {
                 "ManagedByNewerOperator",
                 Step,
                 message!(
-                    "a newer operator release wrote the pod template. This older operator still \
-                     manages the members, but leaves the template unchanged. Stop the older \
-                     operator. If you are rolling back to it on purpose, instead remove the \
+                    "a newer operator release wrote the pod template. This older operator still manages \
+                     the members, but leaves the template unchanged. Stop the older operator. If you \
+                     are rolling back on purpose, keep the older operator running and remove the \
                      annotation etcd.etcd.io/rendering from the StatefulSet"
                 ),
             ),
@@ -382,8 +381,8 @@ impl Waiting {
                 "ForeignMember",
                 Fault,
                 message!(
-                    "a managed member has duplicate or unexpected peer URLs ({}). \
-                     Remove the member with `etcdctl member remove`; the operator then adds it again",
+                    "a managed member has duplicate or unexpected peer URLs ({}). Remove the member with \
+                     `etcdctl member remove`. The operator then adds the member again",
                     peer_urls.join(", ")
                 ),
             ),
@@ -391,7 +390,7 @@ impl Waiting {
                 "JoinRefused",
                 Fault,
                 message!(
-                    "cannot join the cluster at {endpoints} yet (that cluster is unchanged): {why}"
+                    "cannot join the cluster at {endpoints} yet. That cluster is unchanged. Reason: {why}"
                 ),
             ),
             Self::Joining { cluster, others } => (
@@ -453,11 +452,11 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "cannot scale to 0: only {others} external voters would replace the {ours} \
-                     managed members. To hand the cluster over, add external voters. If another \
-                     EtcdCluster runs them, you can instead remove the managed members as its \
-                     status describes. To stop the cluster, first set \
-                     spec.size back to {ours} and remove the external members"
+                    "cannot scale to 0: only {others} external voters would replace the {ours} managed \
+                     members. To hand the cluster over, add external voters. If another EtcdCluster \
+                     runs the external voters, its status shows how to remove the managed members \
+                     instead. To stop the cluster, first set spec.size back to {ours} and remove the \
+                     external members"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -473,9 +472,8 @@ impl Waiting {
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "a {kind} named {name} already exists and belongs to {owner}. The operator \
-                     leaves that object unchanged and creates nothing; give this EtcdCluster \
-                     another name"
+                    "a {kind} named {name} already exists and belongs to {owner}. The operator leaves \
+                     that object unchanged and creates nothing. Give this EtcdCluster another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -495,9 +493,9 @@ impl Waiting {
                 "LoginRequired",
                 Fault,
                 message!(
-                    "{LOGIN_REQUIRED_MESSAGE}: the cluster serves requests but cannot be scaled, \
-                     upgraded or repaired. Run `etcdctl auth disable` before such a change, and \
-                     enable authentication again afterwards"
+                    "{LOGIN_REQUIRED_MESSAGE}. The cluster serves requests but cannot be scaled, \
+                     upgraded or repaired. Run `etcdctl auth disable` before such a change, and enable \
+                     authentication again afterwards"
                 ),
             ),
             Self::KubernetesRefuses { what, why } => (
@@ -544,7 +542,7 @@ fn earlier_volumes_message(
 ) -> String {
     let all = claims.len();
     let fewer = format!(
-        " Set spec.size to {all} first: with size {size}, the operator would delete the extra \
+        " Set spec.size to {all} first, because with size {size} the operator would delete the extra \
          PVCs."
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };

@@ -132,7 +132,7 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
     match (&state.trouble, state.not_after) {
         (Some(why), None) => {
             let message = "clients are served without TLS because there is no certificate";
-            valid(false, "Refused", format!("{message}: {why}"))
+            valid(false, "Refused", format!("{message}. Reason: {why}"))
         }
         (_, Some(end)) if end <= now => {
             let message =
@@ -140,12 +140,12 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
             valid(false, "Expired", message)
         }
         (Some(why), Some(_)) => {
-            valid(false, "Refused", format!("members keep using their current certificate: {why}"))
+            valid(false, "Refused", format!("members keep using their current certificate. Reason: {why}"))
         }
         (None, _) => {
             let message = "members serve the desired certificate";
             let message = [Some(message), state.note.as_deref()].into_iter().flatten();
-            valid(true, "Valid", message.collect::<Vec<_>>().join("; "))
+            valid(true, "Valid", message.collect::<Vec<_>>().join(". Note: "))
         }
     }
 }
@@ -233,7 +233,7 @@ fn available_condition(
         let message = if has_data {
             "the cluster is scaled to 0, and its data is kept"
         } else {
-            "spec.size is 0, and the PVCs are gone: the data is lost unless there is a backup"
+            "spec.size is 0, and the PVCs are gone, so the data is lost unless there is a backup"
         };
         return new_condition(AVAILABLE, false, REASON_STOPPED, message);
     }
@@ -305,8 +305,8 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
         }
     };
     Some(format!(
-        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. \
-         To make room, {advice}, or delete keys and run `{COMPACT_COMMAND}`. Then {rest}"
+        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. To make \
+         room, {advice}. Alternatively, delete keys and run `{COMPACT_COMMAND}`. Then {rest}"
     ))
 }
 
@@ -413,9 +413,9 @@ fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<
     let sizes = claims.filter_map(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));
     let smallest = sizes.min().filter(|size| i128::from(quota) > *size)?;
     Some(format!(
-        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB. The volume \
-         will fill up and crash its member before etcd enforces the quota; raise \
-         spec.storage.size, or lower the quota",
+        "spec.options.quotaBackendBytes is {} MiB, but the smallest volume has {} MiB. The volume will \
+         fill up and crash its member before etcd enforces the quota. Raise spec.storage.size, or lower \
+         the quota",
         quota >> 20,
         smallest >> 20
     ))
@@ -451,12 +451,12 @@ fn is_corrupt_member_unknown(observed: &Observed) -> bool {
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
-const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. It is \
-     not known yet which copy is correct, so do not delete any member. Once all members respond, \
-     the operator replaces any that differs from the majority. If no majority agrees, restore an \
-     earlier backup (see `kubectl get etcdbackups`) with the annotation etcd.etcd.io/restore, or \
-     save each member's data with `etcdctl snapshot save` and allow writes again \
-     with `etcdctl alarm disarm`";
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. It is not known \
+    yet which copy is correct, so do not delete any member. Once all members respond, the operator \
+    replaces any member that differs from the majority. If no majority agrees, pick an earlier backup \
+    from `kubectl get etcdbackups` and restore it with the annotation etcd.etcd.io/restore. \
+    Alternatively, save each member's data with `etcdctl snapshot save` and allow writes again with \
+    `etcdctl alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

@@ -60,7 +60,7 @@ impl ExternalCertificate {
         let key = key.map_err(|_| {
             if self.server.key.contains("ENCRYPTED") {
                 let why =
-                    "tls.key is encrypted: remove the password, for example with `openssl pkey`";
+                    "tls.key is encrypted. Remove the password, for example with `openssl pkey`";
                 return TlsError::Unsound(why.to_owned());
             }
             TlsError::NotAKey("tls.key")

@@ -60,8 +60,8 @@ pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluste
     if !authenticates || desired.tls.as_ref().is_some_and(|it| it.client_certificates) {
         return;
     }
-    let why = "etcd authentication is enabled, and the operator logs in with a certificate: run \
-         `etcdctl auth disable` before turning off TLS or client certificates in spec.tls";
+    let why = "etcd authentication is enabled, and the operator logs in with a certificate. Run `etcdctl \
+        auth disable` before turning off TLS or client certificates in spec.tls";
     let tls = desired.tls.get_or_insert_with(preferred_mode_tls_settings);
     (tls.client_certificates, tls.kept) = (true, Some(why.to_owned()));
 }

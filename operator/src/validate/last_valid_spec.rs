@@ -86,8 +86,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     Ok(LastValidSpec {
         cluster: Cow::Owned(earlier),
         why: Some(format!(
-            "{invalid} (the cluster keeps its last valid spec until you fix \
-             this){but}"
+            "{invalid}. The cluster keeps its last valid spec until you fix this{but}"
         )),
         note: text.cloned(),
     })

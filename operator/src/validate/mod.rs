@@ -100,8 +100,8 @@ pub enum InvalidSpec {
     PausedWithoutCertificates(String),
     /// A metadata field that the API server always sets is missing, so the object was never stored.
     #[error(
-        "metadata.{field} is missing; use an EtcdCluster that was read from the API server, \
-     which always sets this field"
+        "metadata.{field} is missing. Use an EtcdCluster that was read from the API server, which always \
+         sets this field"
     )]
     Metadata { field: &'static str },
 }
@@ -157,8 +157,7 @@ fn validate_without_template_hash(
         Some((tls, None)) => tls,
         Some((tls, Some(invalid))) if cluster.is_bootstrapped() => {
             refused.get_or_insert(format!(
-                "{invalid}; the operator leaves that name out of the \
-                 certificates"
+                "{invalid}. The operator leaves that name out of the certificates"
             ));
             tls
         }
@@ -243,7 +242,7 @@ fn choose_version(
     };
     let version_refused = path.err().filter(|_| target_image.is_ok());
     let refused =
-        target_image.err().map(|why| format!("{why}; members keep running etcd {version}"));
+        target_image.err().map(|why| format!("{why}. The members keep running etcd {version}"));
     Ok(VersionChoice { version, version_refused, refused, downgrade, image })
 }
 

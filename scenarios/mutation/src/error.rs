@@ -15,25 +15,25 @@ pub enum Error {
     Syntax(PathBuf, syn::Error),
     #[error("{RESULTS_FILE} is missing; run `mutation instrument` in this directory first")]
     NotInstrumented,
-    #[error("{RESULTS_FILE} exists, so this directory is instrumented already; use a new clone")]
+    #[error("{RESULTS_FILE} exists, so this directory is instrumented already. To start again, use a new \
+        clone of the repository")]
     AlreadyInstrumented,
-    #[error("{RESULTS_FILE} is damaged ({0}); start again in a new clone")]
+    #[error("{RESULTS_FILE} is damaged ({0}). Start again in a new clone of the repository")]
     Results(#[from] serde_json::Error),
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),
     #[error(
-        "no command passes, even on the unmutated code; run one of the test commands by hand to \
-         see why"
+        "no command passes, even on the unmutated code. Run one of the test commands by hand to see why"
     )]
     NoCommandPasses,
     #[error(
-        "no command reaches a mutant (a mutated condition); rebuild after `mutation \
-         instrument`, and make sure that the test commands run the rebuilt binaries"
+        "no command reaches a mutant: none of the mutations would change what a test executes. Rebuild \
+         after `mutation instrument`, and make sure that the test commands run the rebuilt binaries"
     )]
     NoMutantReached,
     #[error(
-        "the command `{0}` was killed, so its result is unknown; rerun `mutation stage` with a \
-         lower --jobs"
+        "the command `{0}` was killed, so its result is unknown. Rerun `mutation stage` with a lower \
+         --jobs"
     )]
     Killed(String),
 }

@@ -56,8 +56,8 @@ impl MutationResults {
         match caught {
             Some((stage, command)) => format!("caught by {stage}: {command}"),
             None if self.stages.iter().any(|it| it.reached.contains(&id)) => "survived".to_owned(),
-            None => "survived; in every test command, the condition was not evaluated or already \
-                 had the forced value"
+            None => "survived, because the mutation never took effect. The condition was not evaluated, \
+                or already had the forced value"
                 .to_owned(),
         }
     }

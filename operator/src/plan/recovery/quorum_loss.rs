@@ -150,9 +150,9 @@ impl fmt::Display for QuorumLoss {
             parts.push(format!("{member} has its data ({term}, index {index})"));
         }
         if self.external > 0 {
-            parts.push(format!("external voters that answer: {}", self.external));
+            parts.push(format!("Number of external voters that answer: {}", self.external));
         }
-        f.write_str(&parts.join("; "))
+        f.write_str(&parts.join(". "))
     }
 }
 

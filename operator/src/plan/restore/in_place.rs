@@ -126,7 +126,7 @@ pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<P
 /// Pods that take longer than this to stop are reported as a fault.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-const FIX_SPEC_HINT: &str = "; fix the spec and the pod will be recreated";
+const FIX_SPEC_HINT: &str = ". If you fix the spec, the pod will be recreated";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
@@ -185,8 +185,8 @@ fn restore_blocked_reason(
         None => observed.has_external_voters(&desired.identity),
     };
     if runs && fence::is_any_member_fenced(desired, observed) {
-        let why = "the restore would change the volume of a fenced member: remove the annotation \
-             etcd.etcd.io/fenced first";
+        let why = "the restore would change the volume of a fenced member. To continue, remove the \
+            annotation etcd.etcd.io/fenced first";
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
@@ -238,7 +238,7 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
                 true => {
-                    "; to skip this backup, append /anyway to the value of the annotation \
+                    ". To skip this backup, append /anyway to the value of the annotation \
                      etcd.etcd.io/restore"
                 }
                 false => "",

@@ -40,7 +40,7 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     let request = retry_request_time(observed, pod)
         .map(|time| outage_restore_request(&source.backup, observed, time));
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
-    let advice = command.map(|command| format!("; to restore again: {command}"));
+    let advice = command.map(|command| format!(". To restore again: {command}"));
     let problem = format!(
         "{member} lost its data after the restore, and any writes since then are lost{}",
         advice.collect::<String>()

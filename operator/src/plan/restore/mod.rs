@@ -122,7 +122,7 @@ pub(super) fn check_backup_fits(
     let quota = desired.options.effective_quota_bytes();
     if let Some(size) = source.size.filter(|size| *size >= quota) {
         return Some(format!(
-            "the backup needs {} MiB but the database quota is {} MiB: {}",
+            "the backup needs {} MiB but the database quota is {} MiB. To make room, {}",
             size >> 20,
             quota >> 20,
             desired.defaults.advice_for_raising_quota()
@@ -140,7 +140,7 @@ pub(super) fn check_backup_fits(
     (quantity::to_whole_units(has)? < needed).then(|| {
         let mebibytes = (needed + (1 << 20) - 1) >> 20;
         format!(
-            "the backup needs {mebibytes}Mi but the first member's volume has only {}: set \
+            "the backup needs {mebibytes}Mi but the first member's volume has only {}. To make room, set \
              spec.storage.size to {mebibytes}Mi or more",
             has.0
         )
@@ -208,8 +208,8 @@ fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
     let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
     let node = pod.node.as_ref().filter(|_| late)?;
     let trouble = format!(
-        "pod {} is stuck terminating on unreachable node {node}: bring the node back, or delete \
-         the Node object if it is permanently shut down",
+        "pod {} is stuck terminating on unreachable node {node}. Bring the node back. If the node is \
+         permanently shut down, delete the Node object instead",
         pod.name
     );
     Some(restore_in_progress_plan(None, Some(trouble), true))

@@ -92,7 +92,7 @@ fn has_outage_ended(observed: &Observed, outage: Timestamp) -> bool {
 fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
     match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
         RestoreTarget::Time(time) => (time > now)
-            .then(|| format!("target time {time} was in the future; check its time zone")),
+            .then(|| format!("target time {time} was in the future. Check the time zone in the request")),
         RestoreTarget::Revision(revision) => {
             // A follower may lag behind the revision that the user has read from the leader.
             let leader = observed.leader()?;
@@ -123,7 +123,7 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
-        return Some(format!("the restore was blocked for {minutes} minutes ({why})"));
+        return Some(format!("the restore was blocked for {minutes} minutes. Last blocker: {why}"));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
         format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours())

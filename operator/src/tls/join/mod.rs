@@ -57,17 +57,17 @@ pub(crate) struct JoinCredentials {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidJoinSecret {
     #[error(
-        "has none of the keys that the operator reads: add ca.crt, tls.crt and tls.key for a \
-         client certificate, or add username and password"
+        "has none of the keys that the operator reads. For a client certificate, add ca.crt, tls.crt and \
+         tls.key. For a password login, add username and password"
     )]
     Empty,
-    #[error("has {has} but no {lacks}: add {lacks}")]
+    #[error("has {has} but no {lacks}. Add the missing key")]
     Incomplete { has: &'static str, lacks: &'static str },
     #[error("has a {0} that is not a PEM certificate bundle")]
     NotABundle(&'static str),
     #[error(
-        "has a {0} with more than 16 certificates or 64 KiB: keep only the certificates that the \
-         joined cluster uses"
+        "has a {0} with more than 16 certificates or 64 KiB. Keep only the certificates that the joined \
+         cluster uses"
     )]
     BundleTooLarge(&'static str),
     #[error(

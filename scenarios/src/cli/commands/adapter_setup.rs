@@ -27,8 +27,8 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     if let Some(entry) = find_invalid_cannot_entry(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
-            "{path}: the adapter's `cannot` list contains `{entry}`, but no scenario sentence \
-             starts with those words; `scenarios language` lists the valid sentences"
+            "{path}: the adapter's `cannot` list contains `{entry}`, but no scenario sentence starts \
+             with those words. To list the valid sentences, run `scenarios language`"
         )));
     }
     Ok(Arc::new(adapter))
@@ -41,12 +41,12 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
         KubeOptions { operator: OperatorChoice::default(), ..options.kube.clone() }.to_arguments();
     match (options.world, &options.kube.operator, kube_args.first()) {
         (WorldKind::Sim, ..) => Err(bad_input(
-            "--adapter runs the operator in real time, but `--world sim` uses virtual time; \
-             remove `--world sim`",
+            "--adapter runs the operator in real time, but `--world sim` uses virtual time. Remove \
+             `--world sim`",
         )),
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input(
-            "on a real cluster, --adapter tests the operator that is already deployed: remove \
+            "on a real cluster, --adapter tests the operator that is already deployed, so remove \
              --operator",
         )),
         (_, _, Some(option)) => Err(bad_input(format!("{option} requires `--world kube`"))),

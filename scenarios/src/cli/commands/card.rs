@@ -225,9 +225,10 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, left: usize) -> Strin
         last => format!("seeds 1 to {last}"),
     };
     let unfinished =
-        if left == 0 { String::new() } else { format!("; incomplete: {left} runs remaining") };
+        if left == 0 { String::new() } else { format!(". The results are incomplete: {left} runs \
+            remaining") };
     format!(
-        "run by scenarios version {} with --world serve, {seeds}{unfinished}",
+        "run by scenarios version {} against a simulated cluster (--world serve), {seeds}{unfinished}",
         *cli::BUILD_VERSION
     )
 }

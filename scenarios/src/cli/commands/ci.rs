@@ -33,8 +33,7 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     if verdict != Verdict::Pass {
         // The campaign's last line covers only the generated scenarios.
         println!(
-            "FAILED  some scenario files did not pass; their results are printed above the \
-             fuzzing output"
+            "FAILED  some scenario files did not pass. Their results are printed above the fuzzing output"
         );
     }
     println!("the reports are in {}: start with summary.md", options.out.display());

@@ -87,8 +87,8 @@ impl<'a> RunOutputs<'a> {
         let Some(path) = &self.options.history else { return Ok(()) };
         if histories.is_empty() && self.without_history.insert(subject.scenario.clone()) {
             eprintln!(
-                "warning: --history: {} recorded no client operations; recording requires a \
-                 `traffic:` line and a running cluster",
+                "warning: scenario {} recorded no client operations for --history. Recording requires a \
+                 `traffic:` line in the scenario and a running cluster",
                 subject.scenario
             );
         }

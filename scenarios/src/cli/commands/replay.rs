@@ -47,9 +47,9 @@ fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<S
     let (recorded, now) = (recorded?, now?);
     (recorded != now).then(|| {
         format!(
-            "error: the recorded trace hash is {recorded}, but this run's is {now}\n  either \
-             the recording was made by another build, or the run is nondeterministic: check with \
-             `scenarios check-determinism`"
+            "error: the recorded trace hash is {recorded}, but this run's is {now}\n  either the \
+             recording was made by another build, or the run is nondeterministic. To test for \
+             nondeterminism, run `scenarios check-determinism`"
         )
     })
 }

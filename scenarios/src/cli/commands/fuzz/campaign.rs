@@ -272,8 +272,8 @@ impl<'a> Campaign<'a> {
     pub(super) fn saved_scenario(&self, seed: u64) -> Result<Scenario, CommandError> {
         self.texts.get(&seed).and_then(|text| parse(text).ok()).ok_or_else(|| {
             operation_error(format!(
-                "read the saved scenario of seed {seed}: run `scenarios fuzz --seed \
-                 {seed} --seeds 1` to save it again"
+                "read the saved scenario of seed {seed}. To save the scenario again, run `scenarios fuzz \
+                 --seed {seed} --seeds 1`"
             ))
         })
     }

@@ -43,8 +43,8 @@ impl Campaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file}: marked `known to fail`, but its run ended with the verdict `{verdict}`, \
-                 so the fuzzer does not treat it as a known bug"
+                "{file}: marked `known to fail`, but its run ended with the verdict `{verdict}`. The \
+                 fuzzer therefore does not treat this scenario as a known bug"
             );
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {

@@ -72,7 +72,7 @@ fn filter_fault_kinds(
     for word in only.iter().chain(without) {
         if !known.iter().any(|kind| kind.contains(word.as_str())) {
             return Err(bad_input(format!(
-                "`{word}` matches no fault that the fuzzer can inject; choose from: {}",
+                "`{word}` matches no fault that the fuzzer can inject. Choose from: {}",
                 known.join(", ")
             )));
         }

@@ -124,8 +124,8 @@ impl Campaign<'_> {
 pub(super) fn current_build_id() -> Result<String, CommandError> {
     build_id().map_err(|error| {
         operation_error(format!(
-            "read this program's executable to identify its build: {error}; make \
-             it readable, or build it with BUILD_COMMIT set"
+            "read this program's executable to identify its build: {error}. Make the executable \
+             readable, or rebuild with the environment variable BUILD_COMMIT set"
         ))
     })
 }

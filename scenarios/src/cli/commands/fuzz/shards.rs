@@ -10,26 +10,26 @@ use crate::fuzz::shard::{ShardResult, ShardState, is_result_file};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ShardError {
-    #[error("failed to read {path}: {source}; check the path")]
+    #[error("failed to read {path}: {source}. Check the path")]
     Unreadable { path: PathBuf, source: io::Error },
     #[error(
-        "{0} contains no result-I-of-N.json; pass the --out folder of `scenarios fuzz` or \
+        "{0} contains no result-I-of-N.json file. Pass the --out folder of `scenarios fuzz` or \
          `scenarios ci`"
     )]
     NoResult(PathBuf),
     #[error(
-        "{path} is truncated or was written by another build of this program ({source}); copy \
-         the file again"
+        "{path} is truncated or was written by another build of this program. Copy the file again. Parse \
+         error: {source}"
     )]
     Damaged { path: PathBuf, source: serde_json::Error },
     #[error(
-        "{path} is from build {build}, and this program is build {own}; run all shards and the \
-         merge with the same build"
+        "{path} is from build {build}, but this program is build {own}. Run all shards and the merge \
+         with the same build"
     )]
     OtherBuild { path: PathBuf, build: String, own: String },
     #[error(
-        "{path} is from a different campaign ({campaign}) than {first} ({expected}); remove one \
-         of them"
+        "{path} is from a different campaign than {first}. Remove one of the two files. Settings of the \
+         first: {campaign}. Settings of the second: {expected}"
     )]
     OtherCampaign { path: PathBuf, campaign: String, first: PathBuf, expected: String },
     #[error("shard {shard} is given twice, as {first} and as {second}; remove one of them")]
@@ -121,12 +121,12 @@ impl ShardResults {
             previous = number;
             let why = match result.state {
                 Finished => continue,
-                Running => "it was killed or is still running; let it run to completion",
-                StoppedBySignal => "a signal stopped it; run it again",
+                Running => "it was killed or is still running. Let the shard run to completion",
+                StoppedBySignal => "a signal stopped it. Run the shard again",
                 StoppedAtFirstFailure => {
-                    "it stopped at its first failure; run it with --keep-going"
+                    "it stopped at its first failure. Run the shard again with --keep-going"
                 }
-                NothingTested => "no run finished within the time limit; increase --for",
+                NothingTested => "no run finished within the time limit. Increase --for",
             };
             self.problems.push(ShardError::Incomplete { shard: format!("{number}/{count}"), why });
         }

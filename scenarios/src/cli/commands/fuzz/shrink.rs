@@ -93,7 +93,8 @@ impl Campaign<'_> {
         let mut on_progress = |tried: u32, smallest: &Scenario| {
             let left = fault_count(smallest);
             let line = format!(
-                "seed {seed}: {tried} smaller scenarios tried; best so far has {left} faults"
+                "seed {seed}: {tried} smaller scenarios tried. The smallest that still fails has {left} \
+                 faults"
             );
             self.show_progress(&line);
         };
