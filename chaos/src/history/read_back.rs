@@ -88,9 +88,9 @@ pub async fn read_back(
     Ok(result)
 }
 
-fn reflects_put_or_later_write(pair: &KeyValue, put: &RecordedPut, revision: i64) -> bool {
-    pair.mod_revision() > revision
-        || (pair.mod_revision() == revision && pair.value() == put.value.as_bytes())
+fn reflects_put_or_later_write(stored: &KeyValue, put: &RecordedPut, put_revision: i64) -> bool {
+    stored.mod_revision() > put_revision
+        || (stored.mod_revision() == put_revision && stored.value() == put.value.as_bytes())
 }
 
 /// Whether one transaction finds each of `writes` at its revision. Also `false` if the request fails.

@@ -82,7 +82,7 @@ impl MemberDialer {
         Some((cache.client.clone(), cache.at.elapsed() < SECRET_REFRESH_INTERVAL))
     }
 
-    async fn load_tls_client(&self, secret: &str, name: &str) -> Result<TlsClient, String> {
+    async fn load_tls_client(&self, secret: &str, server_name: &str) -> Result<TlsClient, String> {
         let known = self.cached_tls_client(secret);
         if let Some((client, true)) = known {
             return Ok(client);
@@ -101,7 +101,7 @@ impl MemberDialer {
         let own = self.certificate.lock().clone();
         let own = own
             .unwrap_or_else(|| CertKeyPair { certificate: text("tls.crt"), key: text("tls.key") });
-        let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), name);
+        let client = TlsClient::new(&split_pem_bundle(&text("ca.crt")), Some(&own), server_name);
         let client = client.map_err(|error| error.to_string())?;
         let (at, secret) = (Instant::now(), secret.to_owned());
         *self.cache.lock() = Some(CachedSecret { at, secret, client: client.clone() });

@@ -26,8 +26,8 @@ pub fn ignore_not_found_or_conflict(result: Result<(), kube::Error>) -> Result<(
     }
 }
 
-pub fn kubernetes_error(doing: &str, error: impl std::error::Error) -> WorldOperationError {
-    WorldOperationError::Kubernetes { doing: doing.to_owned(), why: format_error_chain(&error) }
+pub fn kubernetes_error(operation: &str, error: impl std::error::Error) -> WorldOperationError {
+    WorldOperationError::Kubernetes { doing: operation.to_owned(), why: format_error_chain(&error) }
 }
 
 /// Formats an error with its chain of sources, omitting repeated text.

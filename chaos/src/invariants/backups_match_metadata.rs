@@ -92,12 +92,12 @@ impl BackupsMatchMetadata {
         &mut self,
         backup: &ObservedBackup,
         content: &BackupContent,
-        required: Option<ObservedRevision>,
-        at: Duration,
+        min_revision: Option<ObservedRevision>,
+        now: Duration,
     ) -> Option<String> {
         let (name, has) = (&backup.name, content.revision);
         // An EtcdBackup that is recreated with another UID is still the same backup.
-        let required = required.filter(|_| !self.complete.contains_key(name));
+        let required = min_revision.filter(|_| !self.complete.contains_key(name));
         let first = self.complete.entry(name.clone()).or_insert(content.clone());
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
@@ -122,7 +122,7 @@ impl BackupsMatchMetadata {
                 backup.of_cluster.unwrap_or_default()
             ));
         }
-        self.check_still_stored(backup, content, at)
+        self.check_still_stored(backup, content, now)
     }
 
     /// Returns the ID of the restored cluster that `revision` may come from, if a restore replaced cluster
@@ -139,15 +139,15 @@ impl BackupsMatchMetadata {
         &mut self,
         backup: &ObservedBackup,
         content: &BackupContent,
-        at: Duration,
+        now: Duration,
     ) -> Option<String> {
         if content.is_stored != Some(false) || self.is_store_damaged {
             self.missing_since.remove(&backup.uid);
             return None;
         }
         let name = &backup.name;
-        let since = *self.missing_since.entry(backup.uid.clone()).or_insert(at);
-        (at - since > PRUNED_BACKUP_TIMEOUT).then(|| {
+        let since = *self.missing_since.entry(backup.uid.clone()).or_insert(now);
+        (now - since > PRUNED_BACKUP_TIMEOUT).then(|| {
             format!("EtcdBackup {name} is reported as complete, but is missing from its store")
         })
     }

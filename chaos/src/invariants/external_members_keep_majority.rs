@@ -63,10 +63,10 @@ impl ExternalMembersKeepMajority {
     fn check_external_majority(
         &mut self,
         observed: &Observation,
-        is_named: impl Fn(&u64) -> bool,
+        is_removal_approved: impl Fn(&u64) -> bool,
     ) -> Option<String> {
         let Some((_, list)) = observed.newest_member_list() else {
-            self.was_approved |= !self.original.is_empty() && self.original.iter().all(is_named);
+            self.was_approved |= !self.original.is_empty() && self.original.iter().all(is_removal_approved);
             return None;
         };
         if list.ids().is_subset(&self.external) {
@@ -74,7 +74,7 @@ impl ExternalMembersKeepMajority {
         }
         let voters = list.voter_ids();
         let original: Vec<&u64> = voters.intersection(&self.original).collect();
-        let is_approved = original.iter().all(|id| is_named(id));
+        let is_approved = original.iter().all(|id| is_removal_approved(id));
         // A promotion happens between two observations, so the annotation counts at either of them.
         let may_promote = std::mem::replace(&mut self.was_approved, is_approved) || is_approved;
         let has_promoted = !voters.is_subset(&self.voters);

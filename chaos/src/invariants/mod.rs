@@ -82,16 +82,16 @@ impl GracePeriodTimer {
         (self.since, self.is_reported) = (None, false);
     }
 
-    /// Notes that the bad state persists at time `at`. Returns a message the first time that `allowed` is exceeded.
-    fn report_if_lasted_too_long(&mut self, allowed: Duration, at: Duration) -> Option<String> {
-        let since = *self.since.get_or_insert(at);
-        let so_far = at.saturating_sub(since);
+    /// Notes that the bad state persists at time `now`. Returns a message the first time that `grace_period` is exceeded.
+    fn report_if_lasted_too_long(&mut self, grace_period: Duration, now: Duration) -> Option<String> {
+        let since = *self.since.get_or_insert(now);
+        let so_far = now.saturating_sub(since);
         self.longest = self.longest.max(so_far);
-        if self.is_reported || so_far <= allowed {
+        if self.is_reported || so_far <= grace_period {
             return None;
         }
         self.is_reported = true;
-        Some(describe_duration(since, at, allowed))
+        Some(describe_duration(since, now, grace_period))
     }
 }
 

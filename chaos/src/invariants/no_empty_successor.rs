@@ -62,8 +62,8 @@ impl Invariant for NoEmptyReplacement {
 }
 
 impl ServingCluster {
-    fn has_data_missing_from(&self, newest: &MemberStatus) -> bool {
-        self.cluster != newest.cluster && self.revision > newest.revision
+    fn has_data_missing_from(&self, replacement: &MemberStatus) -> bool {
+        self.cluster != replacement.cluster && self.revision > replacement.revision
     }
 }
 

@@ -138,12 +138,12 @@ impl QuorumIsKept {
         &mut self,
         now: Duration,
         alive: &BTreeSet<u64>,
-        ended: &BTreeSet<u64>,
+        just_exited: &BTreeSet<u64>,
     ) -> Option<String> {
         let mut found = None;
         for mut change in std::mem::take(&mut self.pending) {
             if change.was_rechecked {
-                change.record_alive(ended);
+                change.record_alive(just_exited);
                 change.record_alive(&self.members_alive_without_restart(&change.ran, alive));
             } else {
                 change.record_alive(alive);
@@ -184,13 +184,13 @@ impl QuorumIsKept {
         self.unstarted_pods = unstarted_pods.collect();
     }
 
-    /// Returns the members in `alive` whose container has not restarted since it was recorded in `ran`.
+    /// Returns the members in `alive` whose container has not restarted since it was recorded in `earlier_containers`.
     fn members_alive_without_restart(
         &self,
-        ran: &BTreeSet<(String, ContainerInstance)>,
+        earlier_containers: &BTreeSet<(String, ContainerInstance)>,
         alive: &BTreeSet<u64>,
     ) -> BTreeSet<u64> {
-        let known = ran.iter().filter_map(|(pod, instance)| {
+        let known = earlier_containers.iter().filter_map(|(pod, instance)| {
             let (id, last) = self.instances.get(pod)?;
             (last == instance).then_some(*id)
         });

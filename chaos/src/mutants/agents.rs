@@ -69,19 +69,19 @@ struct DeleteOtherBackups;
 impl StoreHook for DeleteOtherBackups {
     async fn put(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
         if location.as_ref().ends_with(".json") {
             let own = location.as_ref().trim_end_matches(".json").to_owned();
-            let files: Vec<ObjectMeta> = volume.list(None).try_collect().await?;
+            let files: Vec<ObjectMeta> = store.list(None).try_collect().await?;
             for file in files.iter().filter(|it| !it.location.as_ref().starts_with(&own)) {
-                volume.delete(&file.location).await?;
+                store.delete(&file.location).await?;
             }
         }
-        volume.put_opts(location, payload, options).await
+        store.put_opts(location, payload, options).await
     }
 }
 
@@ -104,12 +104,12 @@ struct DelaySnapshotUpload {
 }
 
 impl DelaySnapshotUpload {
-    async fn upload_buffered_snapshot(&self, volume: &BackingStore, manifest: &Path) -> Result<()> {
+    async fn upload_buffered_snapshot(&self, store: &BackingStore, manifest: &Path) -> Result<()> {
         let snapshot = Path::from(manifest.as_ref().replace(".json", ".db"));
         let Ok(held) = self.held.get(&snapshot).await else { return Ok(()) };
         let bytes = held.bytes().await?;
         sleep(SNAPSHOT_UPLOAD_DELAY).await;
-        volume.put(&snapshot, bytes.into()).await?;
+        store.put(&snapshot, bytes.into()).await?;
         self.held.delete(&snapshot).await
     }
 }
@@ -118,7 +118,7 @@ impl DelaySnapshotUpload {
 impl StoreHook for DelaySnapshotUpload {
     async fn put(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
@@ -126,8 +126,8 @@ impl StoreHook for DelaySnapshotUpload {
         if location.as_ref().ends_with(".db") {
             return self.held.put_opts(location, payload, options).await;
         }
-        let put = volume.put_opts(location, payload, options).await?;
-        self.upload_buffered_snapshot(volume, location).await?;
+        let put = store.put_opts(location, payload, options).await?;
+        self.upload_buffered_snapshot(store, location).await?;
         Ok(put)
     }
 
@@ -142,12 +142,12 @@ impl StoreHook for DelaySnapshotUpload {
 
     async fn get(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         options: GetOptions,
     ) -> Result<GetResult> {
         match self.held.get_opts(location, options.clone()).await {
-            Err(_) => volume.get_opts(location, options).await,
+            Err(_) => store.get_opts(location, options).await,
             held => held,
         }
     }

@@ -52,8 +52,8 @@ fn second_txn_write_index(lines: &[Value]) -> Option<usize> {
     lines.windows(2).position(same).map(|first| first + 1)
 }
 
-fn edit_compressed_lines(packed: &[u8], change: LogLinesEditFn) -> io::Result<Vec<u8>> {
-    let text = zstd::decode_all(packed)?;
+fn edit_compressed_lines(compressed: &[u8], change: LogLinesEditFn) -> io::Result<Vec<u8>> {
+    let text = zstd::decode_all(compressed)?;
     let lines = text.split(|it| *it == b'\n').filter(|line| !line.is_empty());
     let mut lines: Vec<Value> =
         lines.map(serde_json::from_slice).collect::<std::result::Result<_, _>>()?;
@@ -69,18 +69,18 @@ struct EditLogLines(LogLinesEditFn);
 impl StoreHook for EditLogLines {
     async fn put(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
         if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
-            return volume.put_opts(location, payload, options).await;
+            return store.put_opts(location, payload, options).await;
         }
         let bytes: Vec<u8> = payload.iter().flatten().copied().collect();
         let other = edit_compressed_lines(&bytes, self.0)
             .map_err(|error| Error::Generic { store: "log", source: error.into() })?;
-        volume.put_opts(location, other.into(), options).await
+        store.put_opts(location, other.into(), options).await
     }
 }
 
@@ -121,16 +121,16 @@ impl DropFirstLogFile {
 impl StoreHook for DropFirstLogFile {
     async fn put(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
         if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
-            return volume.put_opts(location, payload, options).await;
+            return store.put_opts(location, payload, options).await;
         }
         match self.redirected_log_path(location) {
-            Some(location) => volume.put_opts(&location, payload, options).await,
+            Some(location) => store.put_opts(&location, payload, options).await,
             None => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
         }
     }

@@ -52,15 +52,15 @@ pub fn median_scenarios_to_detect(scores: &[BugScore]) -> Option<u64> {
     seeds.get(seeds.len() / 2).copied()
 }
 
-/// Renders a Markdown page that shows which planted (deliberately injected) bugs the tests detected. `planted` counts
+/// Renders a Markdown page that shows which planted (deliberately injected) bugs the tests detected. `total_bugs` counts
 /// all such bugs, including untested ones. `command` is printed on the page as the way to regenerate it.
 #[must_use]
-pub fn render_markdown(scores: &[BugScore], planted: usize, command: &str) -> String {
+pub fn render_markdown(scores: &[BugScore], total_bugs: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();
     let walk = scores.iter().filter(|score| score.by_walk).count();
     let median =
         median_scenarios_to_detect(scores).map_or("none".to_owned(), |median| median.to_string());
-    let rest = match planted - scores.len() {
+    let rest = match total_bugs - scores.len() {
         0 => String::new(),
         rest => format!(" The other {rest} planted bugs were not tested in this run."),
     };

@@ -18,46 +18,46 @@ pub(super) type BackingStore = Arc<dyn ObjectStore>;
 pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
     async fn put(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        volume.put_opts(location, payload, options).await
+        store.put_opts(location, payload, options).await
     }
 
     async fn put_multipart(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        volume.put_multipart_opts(location, options).await
+        store.put_multipart_opts(location, options).await
     }
 
     async fn get(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         location: &Path,
         options: GetOptions,
     ) -> Result<GetResult> {
-        volume.get_opts(location, options).await
+        store.get_opts(location, options).await
     }
 
     fn list(
         &self,
-        volume: &BackingStore,
+        store: &BackingStore,
         prefix: Option<&Path>,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        volume.list(prefix)
+        store.list(prefix)
     }
 }
 
 /// Wraps each store that the backup agent opens in a new [`StoreHook`], which injects a deliberate bug.
 struct StoreHookInterceptor<O>(fn() -> O);
 
-pub(super) fn with_store_hook<O: StoreHook>(hook: fn() -> O) -> Arc<dyn Interceptor> {
-    Arc::new(StoreHookInterceptor(hook))
+pub(super) fn with_store_hook<O: StoreHook>(create_hook: fn() -> O) -> Arc<dyn Interceptor> {
+    Arc::new(StoreHookInterceptor(create_hook))
 }
 
 impl<O: StoreHook> Interceptor for StoreHookInterceptor<O> {

@@ -436,13 +436,13 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
 ];
 
-fn first_certificate(list: &str) -> Option<String> {
+fn first_certificate(pem_bundle: &str) -> Option<String> {
     const PEM_END_MARKER: &str = "-----END CERTIFICATE-----\n";
-    list.split_once(PEM_END_MARKER).map(|(first, _)| format!("{first}{PEM_END_MARKER}"))
+    pem_bundle.split_once(PEM_END_MARKER).map(|(first, _)| format!("{first}{PEM_END_MARKER}"))
 }
 
-fn add_replicas(set: &mut Value, delta: i64) {
-    let replicas = &mut set["spec"]["replicas"];
+fn add_replicas(stateful_set: &mut Value, delta: i64) {
+    let replicas = &mut stateful_set["spec"]["replicas"];
     if let Some(count) = replicas.as_i64().filter(|count| *count > 0) {
         *replicas = json!(count + delta);
     }
@@ -458,8 +458,8 @@ fn remove_field(object: &mut Value, key: &str) {
     }
 }
 
-fn require_anti_affinity(set: &mut Value) {
-    let affinity = &mut set["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"];
+fn require_anti_affinity(stateful_set: &mut Value) {
+    let affinity = &mut stateful_set["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"];
     let kind = "preferredDuringSchedulingIgnoredDuringExecution";
     let term = affinity[kind][0]["podAffinityTerm"].clone();
     if !term.is_null() {
@@ -483,8 +483,8 @@ fn rewrite_config_files(config: &mut Value, change: impl Fn(&str) -> String) {
     }
 }
 
-fn drop_last_initial_member(file: &str) -> String {
-    let lines = file.lines().map(|line| match line.strip_prefix("initial-cluster: ") {
+fn drop_last_initial_member(etcd_config: &str) -> String {
+    let lines = etcd_config.lines().map(|line| match line.strip_prefix("initial-cluster: ") {
         Some(members) => {
             let kept = members.rsplit_once(',').map_or(members, |(kept, _)| kept);
             format!("initial-cluster: {kept}")

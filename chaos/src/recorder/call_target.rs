@@ -22,11 +22,11 @@ impl<'a> CallTarget<'a> {
         Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
 
-    /// Returns the object named in the path of `call`, or the objects in `selected` if the path names a collection.
-    pub(super) fn all_from_call(call: &'a OutgoingCall, selected: &'a [Arc<Value>]) -> Vec<Self> {
+    /// Returns the object named in the path of `call`, or the objects in `collection_items` if the path names a collection.
+    pub(super) fn all_from_call(call: &'a OutgoingCall, collection_items: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::parse_path(call) {
             Some(target) if target.name.is_empty() => {
-                selected.iter().map(|it| Self { name: object_name(it), ..target }).collect()
+                collection_items.iter().map(|it| Self { name: object_name(it), ..target }).collect()
             }
             target => target.into_iter().collect(),
         }

@@ -52,20 +52,20 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 }
 
 impl ClusterObjects {
-    /// Finds the EtcdCluster to which the Kubernetes object named `object` belongs, and collects that cluster's
-    /// objects. A cluster matches if `object` is named like one of its member pods or PVCs, or starts with the
+    /// Finds the EtcdCluster to which the Kubernetes object named `name` belongs, and collects that cluster's
+    /// objects. A cluster matches if `name` is named like one of its member pods or PVCs, or starts with the
     /// cluster's name.
     pub(super) fn for_cluster_owning(
         api: &ApiServer,
         namespace: &str,
-        object: &str,
+        name: &str,
     ) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
-            let rest = object.strip_prefix(cluster);
+            let rest = name.strip_prefix(cluster);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
         };
-        clusters.retain(|it| goes_on(object_name(it)) || is_member_object(object, object_name(it)));
+        clusters.retain(|it| goes_on(object_name(it)) || is_member_object(name, object_name(it)));
         // Prefer the longest name: `my-demo-0` also looks like a member of `demo`.
         let cluster = clusters.into_iter().max_by_key(|it| object_name(it).len())?;
         Some(Self::for_cluster(api, namespace, cluster))
@@ -118,11 +118,11 @@ impl ClusterObjects {
         claims.filter(deleted).map(str::to_owned).collect()
     }
 
-    pub(super) fn data_placement(&self, pods: &SimRuntime) -> DataPlacement {
+    pub(super) fn data_placement(&self, runtime: &SimRuntime) -> DataPlacement {
         let wanted = self.wanted.and_then(|size| u32::try_from(size).ok());
         let statuses = self.pods.iter().filter_map(|pod| {
             let uid = pod["metadata"]["uid"].as_str()?;
-            Some((is_terminating(pod), pods.member_status(uid)?.1))
+            Some((is_terminating(pod), runtime.member_status(uid)?.1))
         });
         let statuses: Vec<(bool, StatusSnapshot)> = statuses.collect();
         // Ignore terminating members of a cluster that was replaced: their membership is obsolete.
@@ -134,7 +134,7 @@ impl ClusterObjects {
         let (diverged, sound): (Vec<_>, Vec<_>) =
             of_it.iter().partition(|it| has_raft_log_diverged(it, &of_it));
         let members = sound.into_iter().max_by_key(|it| it.applied).map(|it| &it.members);
-        let mut volumes = self.inspect_volumes(pods);
+        let mut volumes = self.inspect_volumes(runtime);
         for volume in &mut volumes {
             volume.data.retain(|data| diverged.iter().all(|it| it.id != data.member));
         }
@@ -151,13 +151,13 @@ impl ClusterObjects {
         }
     }
 
-    fn inspect_volumes(&self, pods: &SimRuntime) -> Vec<VolumeState> {
+    fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeState> {
         // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
         let has_alarm =
-            self.pods.iter().any(|pod| pods.has_corrupt_alarm(NAMESPACE, object_name(pod)));
+            self.pods.iter().any(|pod| runtime.has_corrupt_alarm(NAMESPACE, object_name(pod)));
         let as_known = |disk: Disk| if has_alarm { disk } else { disk.without_bit_flips() };
         let disks = self.volumes.iter().filter_map(|volume| {
-            Some((&**volume, as_known(pods.persistent_volume_disk(object_name(volume))?)))
+            Some((&**volume, as_known(runtime.persistent_volume_disk(object_name(volume))?)))
         });
         let disks: Vec<(&Value, Disk)> = disks.collect();
         let others_with = |claim: &str, contents: &DataDirSummary| {
@@ -254,7 +254,7 @@ fn node_matches_term(node: &Value, term: &Value) -> bool {
 
 pub(super) fn cluster_containing_member(
     world: &World,
-    pods: &SimRuntime,
+    runtime: &SimRuntime,
     namespace: &str,
     member: u64,
 ) -> Option<ClusterObjects> {
@@ -266,7 +266,7 @@ pub(super) fn cluster_containing_member(
     let knows = |status: &StatusSnapshot| status.members.iter().any(|(id, ..)| *id == member);
     all.into_iter().find(|objects| {
         let uids = objects.pods.iter().filter_map(|pod| pod["metadata"]["uid"].as_str());
-        uids.filter_map(|uid| pods.member_status(uid)).any(|(_, it)| knows(&it))
+        uids.filter_map(|uid| runtime.member_status(uid)).any(|(_, it)| knows(&it))
     })
 }
 
