@@ -51,12 +51,12 @@ pub enum InvalidRecipients {
 }
 
 /// Parses a list of `age` public keys. Fails if any of them is invalid.
-pub(crate) fn parse_recipients(written: &[String]) -> Result<Vec<Recipient>, InvalidRecipients> {
-    if !(1..=MAX_RECIPIENTS).contains(&written.len()) {
-        return Err(InvalidRecipients::Count(written.len()));
+pub(crate) fn parse_recipients(public_keys: &[String]) -> Result<Vec<Recipient>, InvalidRecipients> {
+    if !(1..=MAX_RECIPIENTS).contains(&public_keys.len()) {
+        return Err(InvalidRecipients::Count(public_keys.len()));
     }
     let (mut x25519, mut post_quantum): (Vec<Recipient>, Vec<Recipient>) = Default::default();
-    for (at, text) in written.iter().map(|it| it.trim()).enumerate() {
+    for (at, text) in public_keys.iter().map(|it| it.trim()).enumerate() {
         #[expect(deprecated, reason = "X25519 is the default key type of `age-keygen`")]
         let parsed = text.parse::<age::x25519::Recipient>();
         if let Ok(key) = parsed {
@@ -87,8 +87,8 @@ pub(crate) fn contains_age_secret_key(text: &str) -> bool {
 
 /// Redacts secret keys in a spec, so that validation errors cannot quote them. Skips `podTemplate`, whose values must
 /// reach the user's containers unchanged.
-pub(super) fn redact_secret_keys(written: &mut Value) {
-    match written {
+pub(super) fn redact_secret_keys(spec: &mut Value) {
+    match spec {
         Value::String(text) if contains_age_secret_key(text) => {
             *text = format!("{SECRET_KEY_PREFIX}…")
         }
@@ -107,10 +107,10 @@ pub(super) fn redact_secret_keys(written: &mut Value) {
 }
 
 /// Whether a spec appears to request encryption, even if the field is misspelled or wrongly indented.
-pub(super) fn mentions_encryption(written: &Value) -> bool {
+pub(super) fn mentions_encryption(spec: &Value) -> bool {
     let our_fields = ["encryption", "encrypt", "recipients"];
     let is_ours = |name: &str| our_fields.iter().any(|it| is_similar_name(name, it));
-    match written {
+    match spec {
         Value::String(text) => text.trim().starts_with("age1") || contains_age_secret_key(text),
         Value::Array(items) => items.iter().any(mentions_encryption),
         Value::Object(fields) => fields.iter().any(|(name, value)| {

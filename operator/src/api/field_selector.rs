@@ -6,17 +6,17 @@ use serde_json::{Map, Value};
 /// A pattern is a list of field names, in which `[]` stands for every item of an array: `volumes[].secret.secretName`.
 pub(super) fn select_fields<'a>(
     object: &'a Map<String, Value>,
-    path: &str,
+    object_path: &str,
     pattern: &str,
 ) -> Vec<(String, &'a Value)> {
     let (first, rest) = pattern.split_once('.').unwrap_or((pattern, ""));
     let name = first.trim_end_matches("[]");
     let mut found: Vec<(String, &Value)> = match object.get(name) {
         None => return Vec::new(),
-        Some(value) if name == first => vec![(format!("{path}.{name}"), value)],
+        Some(value) if name == first => vec![(format!("{object_path}.{name}"), value)],
         Some(list) => {
             let items = list.as_array().into_iter().flatten().enumerate();
-            items.map(|(at, item)| (format!("{path}.{name}[{at}]"), item)).collect()
+            items.map(|(at, item)| (format!("{object_path}.{name}[{at}]"), item)).collect()
         }
     };
     if rest.is_empty() {

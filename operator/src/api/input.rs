@@ -58,13 +58,13 @@ fn strip_descriptions(schema: &mut Value) {
 }
 
 impl ParsedSpec {
-    pub(super) fn parse(written: Value, schema: &Value) -> Self {
-        if let Some(over_limit) = OverLimitSpec::from_spec(&written) {
+    pub(super) fn parse(raw_spec: Value, schema: &Value) -> Self {
+        if let Some(over_limit) = OverLimitSpec::from_spec(&raw_spec) {
             let errors = vec![SpecError::for_unparsed_spec(&over_limit.message())];
             return Self { fields: Map::new(), errors };
         }
         let mut errors = Vec::new();
-        let read = SpecParser(&mut errors).parse_value(written, schema, "spec");
+        let read = SpecParser(&mut errors).parse_value(raw_spec, schema, "spec");
         let fields = if let Some(Value::Object(fields)) = read { fields } else { Map::new() };
         Self { fields, errors }
     }
@@ -284,23 +284,23 @@ impl SpecParser<'_> {
 
 /// Removes API server defaults that would override a miscapitalized field. For example, if the user writes `Size` under
 /// an older CRD, the API server adds the default `size`. Removing `size` lets the user's value take effect.
-fn drop_shadowing_defaults(mut written: Map<String, Value>, schema: &Value) -> Map<String, Value> {
-    let Some(known) = schema["properties"].as_object() else { return written };
+fn drop_shadowing_defaults(mut fields: Map<String, Value>, schema: &Value) -> Map<String, Value> {
+    let Some(known) = schema["properties"].as_object() else { return fields };
     let is_shadowing = |name: &&String| {
-        written.get(*name) == known[*name].get("default")
-            && written.keys().any(|it| it != *name && it.eq_ignore_ascii_case(name))
+        fields.get(*name) == known[*name].get("default")
+            && fields.keys().any(|it| it != *name && it.eq_ignore_ascii_case(name))
     };
     let filled: Vec<&String> = known.keys().filter(is_shadowing).collect();
     for name in filled {
-        written.remove(name);
+        fields.remove(name);
     }
-    written
+    fields
 }
 
 /// Whether the user may write the single value `bare` in place of the object at `path`, as in `storage: 8Gi`. An array
 /// is never accepted as such a shorthand, and `spec` itself has no shorthand.
-fn is_scalar_shorthand_allowed(bare: &Value, path: &str) -> bool {
-    !bare.is_array() && path.contains('.')
+fn is_scalar_shorthand_allowed(value: &Value, path: &str) -> bool {
+    !value.is_array() && path.contains('.')
 }
 
 /// Returns the value as an integer if it has no fractional part, as in `3` or `3.0`.
@@ -325,22 +325,22 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
 }
 
 /// Whether `written` equals `known`, ignoring case and up to two typos.
-pub(super) fn is_similar_name(written: &str, known: &str) -> bool {
-    if written.len().abs_diff(known.len()) > MAX_TYPOS {
+pub(super) fn is_similar_name(name: &str, known_name: &str) -> bool {
+    if name.len().abs_diff(known_name.len()) > MAX_TYPOS {
         return false;
     }
-    let (written, known) = (written.to_ascii_lowercase(), known.to_ascii_lowercase());
-    let mut row: Vec<usize> = (0..=known.len()).collect();
-    for (at, letter) in written.bytes().enumerate() {
+    let (name, known_name) = (name.to_ascii_lowercase(), known_name.to_ascii_lowercase());
+    let mut row: Vec<usize> = (0..=known_name.len()).collect();
+    for (at, letter) in name.bytes().enumerate() {
         let mut diagonal = std::mem::replace(&mut row[0], at + 1);
-        for (to, other) in known.bytes().enumerate() {
+        for (to, other) in known_name.bytes().enumerate() {
             let changed = diagonal + usize::from(letter != other);
             diagonal = row[to + 1];
             row[to + 1] = changed.min(diagonal + 1).min(row[to] + 1);
         }
     }
     let distance = row.last().copied().unwrap_or_default();
-    distance <= MAX_TYPOS && distance * 2 < known.len()
+    distance <= MAX_TYPOS && distance * 2 < known_name.len()
 }
 
 #[cfg(test)]

@@ -101,40 +101,40 @@ fn strip_validation_rules(schema: &mut Value) {
     }
 }
 
-fn enforce_schema_type(schema: &mut Value, kind: &str) {
+fn enforce_schema_type(schema: &mut Value, type_name: &str) {
     if let Some(schema) = schema.as_object_mut() {
         schema.remove(PRESERVE_UNKNOWN_FIELDS);
-        schema.insert("type".to_owned(), json!(kind));
+        schema.insert("type".to_owned(), json!(type_name));
     }
 }
 
-fn relax_schema(schema: &mut Value, retained: &[&str]) {
+fn relax_schema(schema: &mut Value, kept_keywords: &[&str]) {
     let Some(schema) = schema.as_object_mut() else { return };
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
-    let loses_type =
-        !retained.contains(&"type") && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
-    append_type_hint(schema, loses_type);
-    let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !retained.contains(keyword));
+    let is_type_removed =
+        !kept_keywords.contains(&"type") && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
+    append_type_hint(schema, is_type_removed);
+    let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !kept_keywords.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));
-    if loses_type {
+    if is_type_removed {
         schema.remove("type");
         schema.remove("x-kubernetes-int-or-string");
     }
     // `kubectl apply --force` also deletes an object that is rejected for an unknown field.
-    if !retained.contains(&"type") && schema.get("additionalProperties").is_none() {
+    if !kept_keywords.contains(&"type") && schema.get("additionalProperties").is_none() {
         schema.insert(PRESERVE_UNKNOWN_FIELDS.to_owned(), json!(true));
     }
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     for field in fields.into_iter().flat_map(Map::values_mut) {
-        relax_schema(field, retained);
+        relax_schema(field, kept_keywords);
         if field.get(PRESERVE_UNKNOWN_FIELDS).is_some() && field.get("properties").is_some() {
             strip_defaults(field);
         }
     }
     for below in ["items", "additionalProperties"] {
         let below = schema.get_mut(below).into_iter();
-        below.for_each(|below| relax_schema(below, retained));
+        below.for_each(|below| relax_schema(below, kept_keywords));
     }
 }
 
@@ -150,7 +150,7 @@ fn strip_defaults(schema: &mut Value) {
 /// Appends a type hint, such as "A number.", to a field's description. `loses_type` means that the field's `type` will
 /// be removed from the schema, so `kubectl explain` will show only `<Object>`. Such a field gets the hint even if it
 /// has no description.
-fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
+fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);
     let values = values.map(|all| all.iter().filter_map(Value::as_str).collect::<Vec<_>>());
@@ -158,7 +158,7 @@ fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     let hint = match (values, kind) {
         (Some(values), _) => format!("One of {}.", values.join(", ")),
         (None, Some("boolean")) => "true or false.".to_owned(),
-        (None, Some("object")) if loses_type => "An object.".to_owned(),
+        (None, Some("object")) if is_type_removed => "An object.".to_owned(),
         (None, Some("integer" | "number")) => "A number.".to_owned(),
         (None, Some("string")) => "A string.".to_owned(),
         (None, Some("array")) => "A list.".to_owned(),
@@ -168,7 +168,7 @@ fn append_type_hint(schema: &mut Map<String, Value>, loses_type: bool) {
     if let Some(Value::String(description)) = schema.get_mut("description") {
         description.push(' ');
         description.push_str(&hint);
-    } else if loses_type {
+    } else if is_type_removed {
         schema.insert("description".to_owned(), json!(hint));
     }
 }

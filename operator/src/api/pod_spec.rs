@@ -235,19 +235,19 @@ fn array_items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<I
 
 /// Merges the user's `etcd` container into the generated one. Appends the user's environment variables, except for
 /// `POD_NAME`.
-fn merge_etcd_container(etcd: &mut Value, container: &Value) {
+fn merge_etcd_container(generated: &mut Value, overrides: &Value) {
     for field in ALLOWED_CONTAINER_FIELDS {
-        match (field, &container[field]) {
+        match (field, &overrides[field]) {
             (_, Value::Null) => {}
             ("env", Value::Array(variables)) => {
                 for variable in variables.iter().filter(|it| it["name"] != "POD_NAME") {
-                    push_json_item(&mut etcd["env"], variable.clone());
+                    push_json_item(&mut generated["env"], variable.clone());
                 }
             }
             (_, Value::Array(items)) => {
-                items.iter().for_each(|item| push_json_item(&mut etcd[field], item.clone()));
+                items.iter().for_each(|item| push_json_item(&mut generated[field], item.clone()));
             }
-            (_, value) => etcd[field] = value.clone(),
+            (_, value) => generated[field] = value.clone(),
         }
     }
 }

@@ -182,8 +182,8 @@ pub struct BackupVersionTooNewError {
 impl EtcdVersion {
     /// Checks that this etcd version can restore a backup that was created by etcd version `made`. Fails if `made` is a
     /// later minor release. If `made` cannot be parsed, the check passes, and etcd itself decides during the restore.
-    pub(crate) fn check_can_restore(self, made: &str) -> Result<(), BackupVersionTooNewError> {
-        match made.parse::<Self>() {
+    pub(crate) fn check_can_restore(self, backup_version: &str) -> Result<(), BackupVersionTooNewError> {
+        match backup_version.parse::<Self>() {
             Ok(made) if made.is_later_minor_than(self) => {
                 Err(BackupVersionTooNewError { made, reader: self })
             }

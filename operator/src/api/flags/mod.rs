@@ -230,8 +230,8 @@ pub(crate) fn extra_wal_bytes(flags: &BTreeMap<String, String>) -> i128 {
     (files.unwrap_or(DEFAULT_MAX_WALS) - DEFAULT_MAX_WALS).clamp(0, 1 << 20) * 64_000_000
 }
 
-fn expected_format(form: FlagType) -> String {
-    let text = match form {
+fn expected_format(flag_type: FlagType) -> String {
+    let text = match flag_type {
         Text => "text",
         CipherSuites => {
             "Go cipher suite names without quotes, separated by commas, such as \
@@ -251,14 +251,14 @@ fn expected_format(form: FlagType) -> String {
     text.to_owned()
 }
 
-fn parse_flag_value(form: FlagType, value: &str) -> Option<Value> {
+fn parse_flag_value(flag_type: FlagType, value: &str) -> Option<Value> {
     let value = value.trim();
     let length = || {
         let span = value.parse::<Span>().ok().filter(|it| !it.is_negative())?;
         let length = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
         i64::try_from(length.as_nanos()).ok()
     };
-    match form {
+    match flag_type {
         Text => (!value.is_empty()).then(|| json!(value)),
         Origins => syntax::is_valid_cors_flag(value).then(|| json!(value)),
         TokenProvider => syntax::is_valid_auth_token_flag(value).then(|| json!(value)),
