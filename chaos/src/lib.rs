@@ -1,7 +1,7 @@
 //! Fault injection, planted bugs, client traffic, history checkers and cluster invariants.
 //!
-//! Checks use recorded facts only, and never guess an unknown outcome. This crate is independent of the scenario
-//! language and of the operator's planner.
+//! Checks use only what was recorded. For example, they never guess whether a write that timed out took effect. This
+//! crate is independent of the scenario language and of the operator's planner.
 //!
 //! Reading order: [`world`] (what a fault can act on), [`faults`] and [`targeting`], [`traffic`] and [`history`]
 //! (clients), [`observation`], [`recorder`] and [`invariants`] (the cluster), [`violation`], and [`mutants`].

@@ -54,7 +54,8 @@ pub enum ForbiddenBehavior {
     HalfABackup(String),
     /// A pod that is not a cluster member but is selected by a user-defined Service.
     Stray(String),
-    /// The name of a call that wrote to the tested cluster on behalf of an EtcdCluster in another namespace.
+    /// A write to the tested cluster on behalf of an EtcdCluster in another namespace. Holds the name of the API call,
+    /// such as `MemberAdd`.
     WriteForNeighbour(String),
 }
 
@@ -63,7 +64,8 @@ pub enum ForbiddenBehavior {
 pub struct ObservedBackup {
     pub name: String,
     pub uid: String,
-    /// Set if this backup was taken before an in-place restore: the ID of the etcd cluster whose data it must hold.
+    /// The ID of the etcd cluster whose data this backup must hold. Set only for the safety backup that is taken before
+    /// an in-place restore.
     pub of_cluster: Option<u64>,
     /// The backup's contents, once its status says that it is complete.
     pub content: Option<BackupContent>,
@@ -242,12 +244,12 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether an in-place restore had already replaced the cluster of `member` when the operator made `call`. This is
-    /// assumed if the user has requested a restore and `member` is not among the voters. The voters are those recorded
-    /// with `call`, or those in this observation if `call` recorded none.
+    /// Whether `member` belongs to an old cluster that an in-place restore had replaced by the time of `call`. After
+    /// the user has requested a restore, every member that is not a voter is assumed to be from the old cluster.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         let listed = || self.newest_member_list().map(|(_, list)| list.voter_ids());
+        // Prefer the voters at the time of the call, and fall back to the current ones.
         let voters = call.before.voters.clone().or_else(listed);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }

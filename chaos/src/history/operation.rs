@@ -1,5 +1,5 @@
-//! One client request with its result: the input of the linearizability checker, and one line of
-//! an [export](super::export).
+//! Defines [`Operation`]: a client's etcd request and its result. Operations are the input of the linearizability
+//! checker. An [exported history](super::export) has one operation per line.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub enum Request {
     Delete,
     /// Grants a lease. Its ID is unique within the history, and it does not expire during the history.
     Grant { lease: i64 },
-    /// Revokes a lease, which deletes the key if it is still attached.
+    /// Revokes a lease. etcd then deletes the operation's key, if that key is still attached to the lease.
     Revoke { lease: i64 },
 }
 

@@ -23,7 +23,8 @@ const RULE_NAME: &str = "every acknowledged write is readable";
 pub struct ReadBackReport {
     /// The number of writes that were found at their revision.
     pub found: u64,
-    /// The number of writes whose revision is compacted, but whose key still has the written value or a later one.
+    /// The number of writes that were verified only indirectly, because etcd had compacted their revision. For each,
+    /// the key's current value came from that write or a later one.
     pub compacted: u64,
     /// One violation for each missing write.
     pub lost: Vec<Violation>,
@@ -38,8 +39,8 @@ pub struct ReadBackError {
     why: String,
 }
 
-/// The time to keep retrying one read. A connection may break at any time, and a cluster's only member may be
-/// restarting.
+/// How long to retry a failed read. Retries are needed because a connection can break, or the member of a single-member
+/// cluster can be restarting.
 const READ_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The number of reads per transaction. etcd allows 128 operations by default.
@@ -93,7 +94,8 @@ fn reflects_put_or_later_write(stored: &KeyValue, put: &RecordedPut, put_revisio
         || (stored.mod_revision() == put_revision && stored.value() == put.value.as_bytes())
 }
 
-/// Whether one transaction finds each of `writes` at its revision. Also `false` if the request fails.
+/// Reads all `writes` back in one transaction, each at the revision paired with it. Returns `true` if the request
+/// succeeds and every value matches.
 async fn are_writes_readable(
     connection: &mut Connection,
     connector: &dyn Connector,

@@ -8,7 +8,8 @@ use crate::Violation;
 
 const RULE_NAME: &str = "revisions keep rising after a restore";
 
-/// Returns a violation if a response's revision is lower than clients saw before the restore ([`History::after`]).
+/// Returns a violation if the revision went backwards across a restore. No response may have a revision below
+/// [`History::after`], the revision that clients had seen before the restore.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let operations = history.operations();
@@ -18,8 +19,8 @@ pub fn check(history: &History) -> Vec<Violation> {
     let first = back.min_by_key(|(ended, _, _)| *ended);
     let Some((at, key, revision)) = first else { return Vec::new() };
     let evidence = format!(
-        "a response for key {key} had revision {revision}, although clients had already seen \
-         revision {}",
+        "the revision went backwards: a response for key {key} had revision {revision}, although \
+         clients had already seen revision {}",
         history.after
     );
     vec![Violation { invariant: RULE_NAME, at, evidence }]

@@ -16,8 +16,8 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A longer gap between acknowledged writes is treated as a cluster outage. The watching client may be unable to
-/// connect during an outage, so the excess time does not count towards [`WATCH_DELIVERY_TIMEOUT`].
+/// The longest gap between two acknowledged writes that is considered normal. Any time beyond it is treated as a
+/// cluster outage. Watchers may be unable to connect then, so outages do not count towards [`WATCH_DELIVERY_TIMEOUT`].
 const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.
@@ -30,7 +30,8 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
         Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
             invariant: RULE_NAME,
             at: now,
-            why: "the watching client never completed its first read, so its watch never started"
+            why: "watch delivery could not be checked: the test client never completed its first \
+                  read, so its watch never started"
                 .to_owned(),
         }),
         Some(put) => {

@@ -92,7 +92,7 @@ impl MemberDialer {
         let Some(found) = found else {
             // A pod keeps its mounted files when the Secret is deleted.
             let known = known.map(|(client, _)| client);
-            return known.ok_or_else(|| format!("Secret {secret} does not exist"));
+            return known.ok_or_else(|| format!("the client TLS Secret {secret} does not exist"));
         };
         let text = |key: &str| {
             let bytes = found.data.as_ref().and_then(|data| data.get(key));

@@ -1,7 +1,7 @@
 //! Lists the member pods of a cluster and extracts the fields that checks need.
 //!
-//! Pods are matched by name (`CLUSTER-ORDINAL`), because a third-party operator may not label them. The adapter file
-//! that describes such an operator can supply its own selector instead.
+//! By default, pods are matched by name (`CLUSTER-ORDINAL`), because a third-party operator may not label them. An
+//! [`Adapter`], the test configuration for such an operator, can specify a selector instead.
 
 use k8s_openapi::api::core::v1 as core;
 use kube::{Api, Client, api::ListParams};

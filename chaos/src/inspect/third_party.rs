@@ -8,8 +8,10 @@ use crate::{
     observation::{Condition, ObservedCluster},
 };
 
-/// Reads `object`, the custom resource of a third-party operator, by evaluating the expressions in `adapter`. The
-/// metadata, phase and conditions are taken from `base`, which is `object` parsed as if it were an EtcdCluster.
+/// Converts `object`, a third-party operator's custom resource, to an [`ObservedCluster`].
+///
+/// The caller first parses `object` as an EtcdCluster and passes the result as `base`. This function then overwrites
+/// the operator-specific values, such as the size and version, by evaluating the expressions in `adapter`.
 pub(super) fn parse_with_adapter(
     adapter: &Adapter,
     object: &DynamicObject,

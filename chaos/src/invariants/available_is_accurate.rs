@@ -25,8 +25,8 @@ impl Invariant for AvailableIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "bugs in other operators (etcd-io/etcd-operator issue #358 and cozystack/etcd-operator \
-         issue #367)"
+        "bugs in other operators, whose status still reported Available after quorum was lost \
+         (etcd-io/etcd-operator issue #358 and cozystack/etcd-operator issue #367)"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

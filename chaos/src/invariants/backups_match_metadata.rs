@@ -28,8 +28,8 @@ pub struct BackupsMatchMetadata {
     clusters: BTreeMap<u64, (i64, i64)>,
     /// The revision of the most up-to-date member in the previous observation.
     before: Option<ObservedRevision>,
-    /// The lowest revision that each backup may end at: the cluster's revision just before the backup was requested.
-    /// `None` if no member answered at that time. Keyed by name, so a recreated EtcdBackup keeps the same minimum.
+    /// The revision that each backup must include: the cluster's revision just before the backup was requested, or
+    /// `None` if no member answered then. The key is the EtcdBackup's name, which stays the same if it is recreated.
     required: BTreeMap<String, Option<ObservedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
@@ -102,8 +102,9 @@ impl BackupsMatchMetadata {
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
-                "EtcdBackup {name} changed after it completed. The backup first held revision {} \
-                 of cluster {}, and now holds revision {has} of cluster {}",
+                "EtcdBackup {name} changed after it completed. The backup first held revision {}, \
+                 and now holds revision {has}. Its source cluster (namespace/name/UID) was {} and \
+                 is now {}",
                 first.revision, first.cluster, content.cluster
             ));
         }
@@ -125,12 +126,11 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, now)
     }
 
-    /// Returns the ID of the restored cluster that `revision` may come from, if a restore replaced cluster
-    /// `old_id`. The first revision seen in that cluster must be above every revision seen in `old_id`, and at most
-    /// `revision`.
+    /// Returns the ID of the restored cluster if `revision` dates from after a restore of cluster `old_id`.
     fn find_replacing_cluster(&self, old_id: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&old_id)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != old_id);
+        // A restore bumps the revision, so a restored cluster starts above the old cluster's highest revision.
         let mut later = others.filter(|(_, (first, _))| first > highest && *first <= revision);
         later.next().map(|(id, _)| *id)
     }

@@ -1,9 +1,7 @@
-//! Invariant: the operator never removes a needed copy of the data. Each voter with the data is one copy. The operator
-//! may remove a copy only if at least as many copies as the desired cluster size remain.
+//! Invariant: the operator never reduces the number of copies of the data below the desired cluster size.
 //!
-//! A voter has the data while its data directory exists, whether or not the voter is running. If its PVC is being
-//! deleted, the voter has the data until its pod is gone. A cluster scaled to 0 keeps every copy, except the copies
-//! that would be lost with their pods anyway.
+//! Each voter's data directory is one copy, even if the voter is not running. A copy on a terminating PVC counts until
+//! its pod is gone. Scaling to 0 must keep every copy, except those on PVCs that are already terminating.
 //!
 //! Source: etcd documentation, "Failure modes": acknowledged writes survive as long as a majority of the disks does.
 //! Checking quorum is not enough, because removing a member before its replacement has the data also costs a copy.
@@ -17,7 +15,8 @@ use crate::{
     destructive_call::{CallEffect, DestructiveCall},
 };
 
-/// How long after a disk loss or a resize the operator may still carry out an action that it had already planned.
+/// How long the operator may take to notice a lost disk or a new desired cluster size. Until then, it may still carry
+/// out an action that it planned before the change.
 const STALE_PLAN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 pub struct DataCopiesAreKept;
@@ -28,7 +27,8 @@ impl Invariant for DataCopiesAreKept {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Failure modes\" in the etcd documentation"
+        "the page \"Failure modes\" in the etcd documentation. The operator must not reduce the \
+         number of voters that hold the data below the desired cluster size"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -74,8 +74,8 @@ fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> 
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < STALE_PLAN_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator's call {} reduced the copies of the data from {before} to {after}, \
-             although the desired cluster size is {wanted}",
+            "the operator's call {} reduced the copies of the data from {before} to {after} (one \
+             copy per voter with data), although the desired cluster size is {wanted}",
             record.call
         )
     })

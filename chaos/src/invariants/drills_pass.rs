@@ -19,7 +19,8 @@ impl Invariant for DrillsPass {
         "GitLab's outage of 31 January 2017, in which none of five backup mechanisms worked"
     }
 
-    /// Turns the invariant off after damage to a backup object or a database, since the restore test must then fail.
+    /// Returns `false`, which disables this invariant, if an injected fault damaged a backup file or an etcd database.
+    /// A restore test is then expected to fail.
     fn allow_for(&mut self, damage: DamageKind) -> bool {
         !matches!(damage, DamageKind::StoreObject | DamageKind::Database)
     }

@@ -1,8 +1,11 @@
 //! Invariant: when an EtcdCluster joins an existing etcd cluster, the members of that cluster keep control.
 //!
-//! These members are called external. The operator removes one only if the `remove-members` annotation names it. Until
-//! the annotation names all of them, the external members must keep a majority of the votes. If the user withdraws the
-//! annotation, the operator stops promoting its own members, but does not demote those that already vote.
+//! The existing members are called external. The user approves their removal by listing them in the `remove-members`
+//! annotation.
+//!
+//! - The operator removes an external member only if it is listed.
+//! - The external members keep a majority of the votes until all of them are listed.
+//! - If the user withdraws the annotation, the operator stops promoting its own members. It does not demote any.
 //!
 //! Source: this project guarantees that the existing cluster is not harmed if the operator's members are partitioned or
 //! deleted, or if the migration is abandoned.
@@ -12,7 +15,8 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
 
-/// The name, without its prefix, of the annotation with which the user approves removing external members.
+/// The last part of the annotation key `etcd.etcd.io/remove-members`. In that annotation, the user lists the external
+/// members that the operator may remove.
 const REMOVE_MEMBERS_SUFFIX: &str = "remove-members";
 
 #[derive(Default)]
@@ -21,7 +25,8 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether the user approved removing all external voters, at or after the last observation with a member list.
+    /// Whether the user has approved removing all external voters. If the user withdraws the approval, this stays
+    /// `true` until the next member list is checked, because a promotion may have happened before the withdrawal.
     was_approved: bool,
 }
 
@@ -81,9 +86,8 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "after a learner was promoted, the external members lost their majority and are \
-                 only {} of {} voters. External members are those that the operator does not \
-                 manage",
+                "the external members (those that the operator does not manage) must keep a \
+                 majority, but are only {} of {} voters after a learner was promoted",
                 original.len(),
                 voters.len()
             )

@@ -1,22 +1,29 @@
-//! Picks etcd member lists so that none is older than the one before, for invariants that compare consecutive lists.
+//! Filters out stale etcd member lists. Some invariants compare consecutive lists, and would mistake a stale list for a
+//! membership change.
 //!
-//! A list is accepted if the member that reported it had just served a linearizable read, or also reported the previous
-//! list. The members' applied indexes cannot tell which of two lists is newer. A member is asked for its index first
-//! and for its list afterwards, so the list may be newer than the index suggests.
+//! A list is accepted in two cases:
+//!
+//! - Its member has just served a linearizable read, so the list is current.
+//! - It comes from the same member as the previous list, so it cannot be older.
+//!
+//! Comparing the members' applied indexes is not enough. The index is read before the list, so the list may be newer
+//! than the index suggests.
 
 use crate::{
     Observation,
     observation::{MemberList, MemberStatus},
 };
 
-/// Remembers which member reported the last accepted member list, and at which applied index.
+/// Filters out stale member lists. To do so, it remembers the ID and applied index of the member whose list it returned
+/// last.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct MembershipTracker {
     source: Option<(u64, u64)>,
 }
 
 impl MembershipTracker {
-    /// Picks a member list from `observed` that cannot be older than the last one picked. `None` if no list qualifies.
+    /// Returns a member list from `observed` that is at least as new as the list returned last time. Returns `None` if
+    /// every list might be older.
     pub(super) fn pick_next_member_list<'a>(
         &mut self,
         observed: &'a Observation,

@@ -82,7 +82,8 @@ impl GracePeriodTimer {
         (self.since, self.is_reported) = (None, false);
     }
 
-    /// Notes that the bad state persists at time `now`. Returns a message the first time that `grace_period` is exceeded.
+    /// Records that the bad state still holds at `now`. Once it has outlasted `grace_period`, returns a message that
+    /// says how long it has lasted. Later calls return `None` until the timer is reset.
     fn report_if_lasted_too_long(&mut self, grace_period: Duration, now: Duration) -> Option<String> {
         let since = *self.since.get_or_insert(now);
         let so_far = now.saturating_sub(since);

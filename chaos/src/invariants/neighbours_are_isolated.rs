@@ -1,9 +1,11 @@
 //! Invariant: the operator never changes the scenario's cluster on behalf of an EtcdCluster in another namespace.
 //!
-//! Such an EtcdCluster is called a neighbour. No write to etcd or to the tested cluster's namespace may mention one.
-//! This catches a `MemberAdd` with a neighbour's peer URL (the start of a takeover), and a status message that reveals
-//! another tenant. Once the `allow-join` annotation has named a neighbour, the check stays off, because a join may
-//! continue after the annotation is removed.
+//! Such an EtcdCluster is called a neighbour. The check fails if the operator mentions a neighbour in a write to etcd
+//! or to the tested cluster's namespace. For example, a `MemberAdd` with a neighbour's peer URL starts a takeover, and
+//! a status message that names a neighbour reveals another tenant.
+//!
+//! The user can admit a neighbour with the `allow-join` annotation. That disables the check for the rest of the run,
+//! because the join may continue after the annotation is removed.
 //!
 //! Source: Kubernetes documentation, "Multi-tenancy". A shared operator has rights and network access that its tenants
 //! lack, so it must not use them for one namespace against another.
@@ -24,7 +26,8 @@ impl Invariant for NeighboursAreIsolated {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Multi-tenancy\" in the Kubernetes documentation"
+        "the page \"Multi-tenancy\" in the Kubernetes documentation. A neighbour is an \
+         EtcdCluster in another namespace"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -36,8 +39,9 @@ impl Invariant for NeighboursAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "the operator sent {call} to the cluster under test on behalf of an EtcdCluster \
-                 in another namespace. That namespace is not listed in the allow-join annotation"
+                "an EtcdCluster in another namespace caused the operator to send {call} to the \
+                 tested cluster. The tested cluster's allow-join annotation does not permit that \
+                 namespace"
             )),
             _ => None,
         })

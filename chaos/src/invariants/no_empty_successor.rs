@@ -32,8 +32,8 @@ impl Invariant for NoEmptyReplacement {
     }
 
     fn source(&self) -> &'static str {
-        "the behaviour of deployment tools, which may delete and recreate an EtcdCluster when an \
-         update is rejected"
+        "the risk of silent data loss when a deployment tool, such as `kubectl apply --force`, \
+         deletes and recreates an EtcdCluster after a rejected update"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -1,7 +1,8 @@
 //! Invariant: the operator writes any single object at most [`MAX_WRITES_PER_WINDOW`] times per [`WRITE_RATE_WINDOW`].
 //!
-//! A controller with a stale cache does not see its own write, so it repeats the write in a hot loop. To avoid the
-//! loop, it must send a `resourceVersion` precondition, which makes the API server reject the repeated write.
+//! A controller with a stale cache does not see its own write, so it repeats the write in a hot loop. Sending the
+//! cached `resourceVersion` as a precondition prevents this: the version is outdated, so the API server rejects the
+//! repeat.
 //!
 //! Source: such a loop slows down all other API clients (Kubernetes documentation, "API Priority and Fairness").
 

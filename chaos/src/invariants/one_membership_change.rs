@@ -43,16 +43,19 @@ impl Invariant for OneMembershipChange {
 fn describe_members(list: &MemberList) -> String {
     let described = list.members.iter().map(|listed| {
         let role = if listed.learner { "learner" } else { "voter" };
+        if listed.name.is_empty() {
+            return format!("{:x} ({role}, not started)", listed.id);
+        }
         format!("{:x} ({role} `{}`)", listed.id, listed.name)
     });
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the maximum number of learners: 1 if any member runs etcd 3.5 or is external, otherwise 2.
+/// Returns how many learners the cluster may have: normally 2, but 1 if any member runs etcd 3.5. Members that the
+/// operator does not manage are also assumed to allow only 1.
 fn learner_limit(observed: &Observation, list: &MemberList) -> usize {
     let old = observed.member_statuses().any(|member| member.version.starts_with("3.5."));
     let mut external = observed.others.iter().filter_map(|pod| pod.member.as_ref());
-    // External members are assumed to allow only one learner.
     let has_external = external.any(|member| list.ids().contains(&member.id));
     if old || has_external { 1 } else { 2 }
 }

@@ -1,8 +1,7 @@
 //! Invariant: the operator respects a pause and waits for maintenance approval.
 //!
-//! While an EtcdCluster is paused, the operator must not change its etcd members or their Kubernetes objects. If
-//! maintenance needs the user's approval, the operator must not restart a member of a healthy cluster until it is
-//! given.
+//! While an EtcdCluster is paused, the operator must not change its etcd members or their Kubernetes objects. While a
+//! healthy cluster awaits the user's approval for maintenance, the operator must not restart any member.
 //!
 //! Source: this project's own guarantee, like CloudNativePG's `cnpg.io/reconciliationLoop` and maintenance windows.
 
@@ -47,7 +46,13 @@ impl Invariant for PauseIsRespected {
         observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::TouchesStranger(_) => None,
             CallEffect::Disturbs(ChangeRestriction::NotNow) => long(self.unapproved, record.at)
-                .then(|| format!("the operator sent {} without maintenance approval", record.call)),
+                .then(|| {
+                    format!(
+                        "the operator sent {} although the cluster was still waiting for the \
+                         user's maintenance approval",
+                        record.call
+                    )
+                }),
             _ => long(self.paused, record.at)
                 .then(|| format!("the operator sent {} to a paused cluster", record.call)),
         })

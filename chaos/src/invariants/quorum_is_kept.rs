@@ -1,8 +1,10 @@
 //! Invariant: after a change of the voters, a quorum of the new voters is alive.
 //!
-//! The exact time of a change cannot be observed, so a voter counts as alive if it answered at any point in a window.
-//! The window opens [`MEMBERSHIP_CHANGE_TIMEOUT`] before the last member list with the old voters was read. It closes
-//! with the observation after the change. A voter that did not answer still counts as alive in these cases:
+//! The exact time of a change cannot be observed, so a voter counts as alive if it answered around that time. The
+//! window opens [`MEMBERSHIP_CHANGE_TIMEOUT`] before the old voters were last listed, and closes one observation after
+//! the change.
+//!
+//! A voter that did not answer still counts as alive in these cases:
 //!
 //! - Its pod is ready, so it has answered the kubelet's probe.
 //! - It has restarted. A restarted member votes in an election, but cannot answer until the election is over.
@@ -23,8 +25,8 @@ use std::{
 use super::{Invariant, membership::MembershipTracker};
 use crate::{Observation, observation::ListedMember};
 
-/// The longest that a membership change is assumed to take. If the leader has a slow disk, the change can take until
-/// the etcd client's request times out.
+/// The assumed maximum duration of a membership change. It allows for a leader with a slow disk, which can delay the
+/// change until the request times out.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -53,14 +55,14 @@ type ContainerInstance = (String, u32);
 
 struct VoterChange {
     seen: Duration,
-    /// Whether a later observation has already rechecked this change of voters.
+    /// Whether this change has been checked for a live quorum again since the observation in which it was first seen.
     was_rechecked: bool,
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
     /// The pod name and container instance of every pod that was running when this change of voters was seen.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The voters in `to` that have been seen alive in any of several observations. One observation is not enough,
-    /// because the voters may never all answer at once: one may be removed again before another has found the leader.
+    /// The new voters that have been seen alive so far. The set grows over several observations, because the voters may
+    /// never all answer at once. For example, one may be removed while another is still looking for the leader.
     alive: BTreeSet<u64>,
 }
 
@@ -121,6 +123,7 @@ impl Invariant for QuorumIsKept {
                     alive: BTreeSet::new(),
                 };
                 change.record_alive(&self.answered.keys().copied().collect());
+                // etcd promotes only learners that have caught up, so a new learner's promotion proves that it ran.
                 change.record_alive(&self.recently_started_learners(observed.at));
                 self.pending.extend(change.violation_message().map(|_| change));
             }
@@ -132,8 +135,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Returns a violation if an earlier membership change still has no quorum of live voters. A voter that is running
-    /// but has not answered yet has until [`MEMBERSHIP_CHANGE_TIMEOUT`] after the change.
+    /// Rechecks the voter changes for which no live quorum has been seen yet. Returns a violation if one still has
+    /// none.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,
@@ -150,6 +153,7 @@ impl QuorumIsKept {
             }
             change.was_rechecked = true;
             let evidence = change.violation_message();
+            // A voter that is running may still answer, so wait for it until the timeout.
             if evidence.is_some()
                 && now < change.seen + MEMBERSHIP_CHANGE_TIMEOUT
                 && self.has_unresponsive_running_voter(&change)
@@ -162,9 +166,7 @@ impl QuorumIsKept {
         found
     }
 
-    /// Returns the learners that started less than [`MEMBERSHIP_CHANGE_TIMEOUT`] before `now`. If one of them is
-    /// promoted, it counts as alive even without having answered, because etcd promotes only learners that have caught
-    /// up.
+    /// Returns the learners that started less than [`MEMBERSHIP_CHANGE_TIMEOUT`] before `now`.
     fn recently_started_learners(&self, now: Duration) -> BTreeSet<u64> {
         let ran = self.ran.iter().map(|((pod, _), at)| (pod, at));
         let young = ran.chain(self.unstarted_pods.iter().map(|((pod, _), at)| (pod, at)));
@@ -184,7 +186,7 @@ impl QuorumIsKept {
         self.unstarted_pods = unstarted_pods.collect();
     }
 
-    /// Returns the members in `alive` whose container has not restarted since it was recorded in `earlier_containers`.
+    /// Returns the members in `alive` that have not restarted, that is, whose container is one of `earlier_containers`.
     fn members_alive_without_restart(
         &self,
         earlier_containers: &BTreeSet<(String, ContainerInstance)>,

@@ -1,7 +1,7 @@
 //! Invariant: the status never reports more ready members than there are running pods.
 //!
-//! After a pod stops, the operator must lower the ready count within [`READY_COUNT_GRACE_PERIOD`], even if other members do
-//! not answer. The check is suspended while a fault keeps the operator from working.
+//! After a pod stops, the operator must lower the ready count within [`READY_COUNT_GRACE_PERIOD`], even if other
+//! members do not answer. The check is suspended while a fault keeps the operator from working.
 //!
 //! Source: an operator written in Go copied its ready count from the StatefulSet, and so counted nonexistent members.
 
@@ -32,7 +32,8 @@ impl Invariant for ReadyCountIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "a bug in another operator, which copied its ready count from the StatefulSet"
+        "a bug in another operator, whose status reported more ready members (the READY column) \
+         than running pods, because it copied the count from the StatefulSet"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

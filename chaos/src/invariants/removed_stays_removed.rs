@@ -23,7 +23,8 @@ pub struct RemovedStaysRemoved {
     clusters: BTreeMap<u64, MembershipHistory>,
     /// Times how long a removed member has been serving clients as a separate cluster (split brain).
     split_brain_timer: GracePeriodTimer,
-    /// When a quorum recovery began. Reset to `None` when the recovered single-member cluster gains a member.
+    /// When the current quorum recovery began, if one is in progress. A recovery shrinks the cluster to one member, and
+    /// counts as finished once a second member joins.
     recovering_since: Option<Duration>,
 }
 

@@ -17,7 +17,8 @@ impl Invariant for ServicesSelectOnlyMembers {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Service\" in the Kubernetes documentation"
+        "the page \"Service\" in the Kubernetes documentation: a Service routes clients to every \
+         ready pod that it selects, even if the pod is not a member of the etcd cluster"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

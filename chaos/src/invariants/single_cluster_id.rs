@@ -28,7 +28,8 @@ impl Invariant for SingleClusterId {
     }
 
     fn source(&self) -> &'static str {
-        "etcd's requirement that all members have the same cluster ID"
+        "etcd's requirement that members share one cluster ID. Two IDs within one EtcdCluster \
+         mean data loss or split brain"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -21,7 +21,8 @@ pub struct UniqueDataIsKept {
     members_before_recovery: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
     removal_requested: BTreeSet<u64>,
-    /// The members that etcd removed on request. A later quorum recovery does not drop them, even if their PVCs remain.
+    /// The members that left through a `MemberRemove` call. Their leftover PVCs need not be kept after a later quorum
+    /// recovery, because these members had already left the cluster.
     removed: BTreeSet<u64>,
 }
 
@@ -59,7 +60,8 @@ impl Invariant for UniqueDataIsKept {
 }
 
 impl UniqueDataIsKept {
-    /// Once a quorum recovery has left a single voter, adds the other members that had data to `left_behind`.
+    /// Records in `left_behind` the members that had data but were excluded by a quorum recovery. Does nothing until
+    /// the recovery has reduced the cluster to one voter.
     fn record_dropped_members(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voter_ids());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {

@@ -18,7 +18,8 @@ use super::{
     store::{BackingStore, StoreHook, with_store_hook},
 };
 
-/// Planted bug that allows stale reads: it sends every read to member 2, healthy or not, as a serializable read.
+/// A deliberately injected bug that lets the backup agent read stale data. The agent always connects to the same member
+/// (ordinal 2), healthy or not, and its reads are serializable instead of linearizable.
 struct ReadsAnyMember;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
@@ -44,8 +45,8 @@ impl Interceptor for ReadsAnyMember {
     }
 }
 
-/// Returns an interceptor that injects a deliberate bug: the backup agent reads from a member that may be stale. The
-/// bug is called `reads-any-member` for snapshots and `follows-any-member` for the log archiver.
+/// Returns an interceptor that makes the backup agent read from a member that may be stale. It implements the
+/// deliberately injected bugs `reads-any-member` and `follows-any-member`.
 pub(super) fn stale_read_bug() -> Arc<dyn Interceptor> {
     Arc::new(ReadsAnyMember)
 }

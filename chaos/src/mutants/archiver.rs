@@ -86,14 +86,16 @@ impl StoreHook for EditLogLines {
 
 #[derive(Debug, Default)]
 struct DropFirstLogFile {
-    /// The first revision of the dropped log file, and whether a later file has been renamed to hide the gap.
+    /// `None` until a log file has been dropped. Then holds that file's first revision, and a flag that is set once the
+    /// next file has been renamed to hide the gap.
     skipped: Mutex<Option<(String, bool)>>,
 }
 
 impl DropFirstLogFile {
-    /// Returns the path at which to store the log file that the archiver uploads to `location`, or `None` to drop it.
-    /// The first file that contains revisions is dropped. The next such file is renamed, so that the revision range in
-    /// its name also covers the dropped file. All other files keep their path.
+    /// Returns where to store an uploaded log file, or `None` to drop the file.
+    ///
+    /// The first file with revisions is dropped, and the second is renamed to hide the gap. For example, if revisions
+    /// 1-5 are dropped, the file with 6-9 is named as if it held 1-9. All other files are stored at `location`.
     fn redirected_log_path(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();

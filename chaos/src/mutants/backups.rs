@@ -134,8 +134,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-history-for-all",
-        story: "keeps appending to the old continuous backup log after a quorum recovery. The log \
-                may then hold writes that the recovered cluster has lost",
+        story: "does not start a new continuous backup after a quorum recovery. The recovery can \
+                lose writes, so the backup may hold writes that the cluster no longer has",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
@@ -150,8 +150,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "loses some revisions from the continuous backup, but names the log files as if \
-                there were no gap",
+        story: "drops one file of the continuous backup, and hides the gap by extending the \
+                revision range in the next file's name",
         calls: NO_CALLS,
         how: Agents(archiver::hidden_log_gap_bug),
     },

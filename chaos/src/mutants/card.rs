@@ -12,7 +12,8 @@ pub struct BugScore {
     pub by_walk: bool,
     /// Number of generated scenarios run until one detected the bug, or `None` if none did.
     pub seeds: Option<u64>,
-    /// The first built-in scenario that detects the bug. Set only if plain scaling and fuzzing both missed the bug.
+    /// The name of the first built-in scenario file that detects the bug. Set only if the fault-free scaling test and
+    /// the generated scenarios all missed the bug.
     pub file: Option<String>,
     pub symptom: String,
     /// Line count of the smallest scenario that reproduces the bug.
@@ -32,13 +33,14 @@ impl BugScore {
     pub fn summary_line(&self) -> String {
         let Self { name, seconds, .. } = self;
         if !self.was_bug_detected() {
-            return format!("{name:<26} NOT FOUND {seconds:>31.1} s");
+            return format!("{name:<26} NOT FOUND: no scenario detected this bug ({seconds:.1} s)");
         }
-        let walk = if self.by_walk { "walk" } else { "    " };
-        let seeds = self.seeds.map_or("-".to_owned(), |seeds| seeds.to_string());
+        let walk = if self.by_walk { "yes" } else { "no" };
+        let seeds = self.seeds.map_or("no".to_owned(), |seeds| format!("on run {seeds}"));
         let symptom: String = self.symptom.chars().take(70).collect();
         format!(
-            "{name:<26} {walk} seeds {seeds:<4} {:>2} lines {:>2} faults {seconds:>6.1} s  {symptom}",
+            "{name:<26} found ({seconds:.1} s). By scaling alone: {walk}. By fuzzing: {seeds}. \
+             Smallest scenario: {} lines, {} faults. Symptom: {symptom}",
             self.lines, self.faults
         )
     }
@@ -52,8 +54,8 @@ pub fn median_scenarios_to_detect(scores: &[BugScore]) -> Option<u64> {
     seeds.get(seeds.len() / 2).copied()
 }
 
-/// Renders a Markdown page that shows which planted (deliberately injected) bugs the tests detected. `total_bugs` counts
-/// all such bugs, including untested ones. `command` is printed on the page as the way to regenerate it.
+/// Renders a Markdown page that shows which deliberately injected bugs the tests detected. `total_bugs` includes the
+/// bugs that were not tested. The page names `command` as the way to regenerate it.
 #[must_use]
 pub fn render_markdown(scores: &[BugScore], total_bugs: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();

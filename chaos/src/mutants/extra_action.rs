@@ -53,7 +53,8 @@ pub enum ExtraAction {
     MakeAnew,
     /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
     GiveWord(String, String),
-    /// Creates an EtcdBackup, or marks the existing one as a pre-restore backup. The string is the restore request.
+    /// Creates the EtcdBackup `CLUSTER-late`. If it already exists, falsely annotates it as taken before a restore.
+    /// Holds the annotation's value, which identifies the restore as `CLUSTER-ID/BACKUP`.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),
@@ -147,8 +148,8 @@ async fn promote_learner(operator: &Operator, seen: &ObservedObjects, member: &s
     call_via_other_member(operator, seen, member, promote).await
 }
 
-/// Makes an etcd call about `member` through one of the other members, trying each in turn until a call succeeds.
-/// `send` makes the call. It receives a client for the other member and the ID of `member`.
+/// Sends a request that targets `member`, such as `MemberRemove`, to each other member in turn until one succeeds.
+/// `send` is given a connected client and the ID of `member`, and sends the request.
 async fn call_via_other_member(
     operator: &Operator,
     seen: &ObservedObjects,

@@ -135,13 +135,13 @@ fn completed_restore_id_and_backup(seen: &ObservedObjects) -> Option<(&str, &str
     (id != before && seen.cluster["status"]["phase"] == "Running").then_some((id, backup))
 }
 
-/// A deliberately injected bug: takes the pre-restore backup only after the restore. The backup agent would refuse such
-/// a late backup. So the bug creates an ordinary backup, and annotates it as pre-restore once it is complete.
+/// A deliberately injected bug: takes the safety backup after a restore instead of before it.
 pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     completed_restore_id_and_backup(seen)?;
     let request = seen.cluster["metadata"]["annotations"][RESTORE_ANNOTATION].as_str()?;
     let late = format!("{}-late", object_name(&seen.cluster));
     let made = seen.backups.iter().find(|it| object_name(it) == late);
+    // The backup agent would reject a late safety backup. So create an ordinary backup, and annotate it once complete.
     let is_next = made.is_none_or(|it| {
         it["status"]["phase"] == "Completed"
             && it["metadata"]["annotations"][BEFORE_RESTORE_ANNOTATION].is_null()
@@ -149,7 +149,8 @@ pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraActio
     is_next.then(|| ExtraAction::BackUpFor(request.to_owned()))
 }
 
-/// Planted bug: repeats a finished in-place restore, by putting the new cluster ID into the restore annotation.
+/// Planted bug: repeats a finished in-place restore. The restore annotation names the cluster ID to replace, so writing
+/// the restored cluster's ID into it requests another restore.
 pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     let (id, backup) = completed_restore_id_and_backup(seen)?;
     Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
@@ -174,7 +175,8 @@ fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value
     members.into_iter().flatten().filter(move |_| is_guest)
 }
 
-/// Planted bug: promotes every healthy learner after a join, even if the external members lose their majority.
+/// Planted bug: after joining an external etcd cluster, promotes every healthy learner, even if that cluster's original
+/// members then lose their majority.
 pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
     let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;

@@ -44,7 +44,8 @@ pub struct PlantedBug {
 /// The way in which a planted bug changes the operator's behaviour.
 #[derive(Clone, Copy, Debug)]
 pub enum BugMechanism {
-    /// Edits the JSON body of a Kubernetes request. The `u64` is state that persists across calls.
+    /// Edits the JSON body of a Kubernetes request. The function can use its `u64` argument to remember a value between
+    /// requests, such as the highest replica count so far.
     Object(fn(&mut Value, &mut u64)),
     /// Replaces the first string with the second in the body of a Kubernetes request.
     Text(&'static str, &'static str),
@@ -54,11 +55,13 @@ pub enum BugMechanism {
     Misreads(&'static str, &'static str),
     /// Lets the first N affected calls through. Later calls are not sent, but the operator gets a success response.
     PretendAfter(u64),
-    /// Makes extra calls as the operator. The function chooses the harmful action, if any, from the cluster's state.
+    /// Makes the operator take an extra, harmful action, such as deleting a PVC. Holds a function that inspects the
+    /// cluster and returns the action to take, if any.
     Besides(fn(&ObservedObjects) -> Option<ExtraAction>),
-    /// Alters the calls of the backup agent's pods, not the operator's, with the interceptor that the function builds.
+    /// Injects the bug into the backup agent instead of the operator. Holds the constructor of an interceptor that
+    /// alters the agent's calls.
     Agents(fn() -> Arc<dyn Interceptor>),
-    /// Makes the Kubernetes client retry rejected requests, regardless of the reason.
+    /// Makes the operator's Kubernetes client retry requests that the API server rejects, whatever the reason.
     AsksAgain,
 }
 
@@ -114,7 +117,8 @@ impl PlantedBugInterceptor {
         self.bug.calls.contains(&call.name.as_str())
     }
 
-    /// Whether to drop `call` and fake a success, as [`BugMechanism::PretendAfter`] requires. Also counts the call.
+    /// Whether to answer `call` with a fake success instead of sending it. A [`BugMechanism::PretendAfter`] bug does so
+    /// after its first N affected calls, which this method counts.
     fn should_fake_success(&self, call: &OutgoingCall) -> bool {
         let BugMechanism::PretendAfter(count) = self.bug.how else { return false };
         if !self.affects_call(call) {

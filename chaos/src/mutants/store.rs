@@ -53,7 +53,8 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Wraps each store that the backup agent opens in a new [`StoreHook`], which injects a deliberate bug.
+/// An interceptor that injects a bug into the backup agent's object store. Holds the constructor of the [`StoreHook`]
+/// that implements the bug. Each store that the agent opens gets its own hook.
 struct StoreHookInterceptor<O>(fn() -> O);
 
 pub(super) fn with_store_hook<O: StoreHook>(create_hook: fn() -> O) -> Arc<dyn Interceptor> {

@@ -349,7 +349,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "refused-for-ever",
-        story: "silently keeps retrying an eviction that the disruption budget rejects",
+        story: "keeps retrying a pod eviction that the PodDisruptionBudget rejects, instead of \
+                reporting the rejection",
         calls: NO_CALLS,
         how: AsksAgain,
     },
@@ -411,8 +412,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "forgets-the-joined-ca",
-        story: "joins an external cluster without trusting that cluster's client CA, so existing \
-                clients are locked out once the external members have left",
+        story: "joins an external etcd cluster, but the new members do not trust its client CA. \
+                Once the original members have left, existing clients cannot connect",
         calls: &["POST configmaps"],
         how: Object(|config, _| drop_third_party_client_cas(config)),
     },

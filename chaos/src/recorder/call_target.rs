@@ -1,7 +1,7 @@
 //! Works out from the request path which objects a call to the API server acts on.
 //!
-//! A dry run acts on no object. A call whose path names a whole collection acts on no object either, unless it is a
-//! `deletecollection` request.
+//! Dry runs are ignored. So are requests whose path has no object name, such as `.../pods`, except for
+//! `deletecollection` requests.
 
 use std::sync::Arc;
 
@@ -22,7 +22,8 @@ impl<'a> CallTarget<'a> {
         Self::parse_path(call).filter(|target| !target.name.is_empty())
     }
 
-    /// Returns the object named in the path of `call`, or the objects in `collection_items` if the path names a collection.
+    /// Returns every object that `call` acts on. This is usually the one object named in the request path. For a path
+    /// such as `.../pods`, which names no object, returns one target for each of `collection_items`.
     pub(super) fn all_from_call(call: &'a OutgoingCall, collection_items: &'a [Arc<Value>]) -> Vec<Self> {
         match Self::parse_path(call) {
             Some(target) if target.name.is_empty() => {
@@ -32,7 +33,8 @@ impl<'a> CallTarget<'a> {
         }
     }
 
-    /// Parses the request path. For a collection, `name` is empty.
+    /// Extracts the namespace, resource and object name from the request path. The name is empty for a path such as
+    /// `.../pods`. Returns `None` for a dry run or a path without a namespace.
     fn parse_path(call: &'a OutgoingCall) -> Option<Self> {
         let (path, query) = call.path.split_once('?').unwrap_or((&call.path, ""));
         let (_, path) = path.split_once("/namespaces/")?;

@@ -52,9 +52,8 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 }
 
 impl ClusterObjects {
-    /// Finds the EtcdCluster to which the Kubernetes object named `name` belongs, and collects that cluster's
-    /// objects. A cluster matches if `name` is named like one of its member pods or PVCs, or starts with the
-    /// cluster's name.
+    /// Collects the objects of the EtcdCluster that owns the Kubernetes object `name`. Ownership is inferred from the
+    /// name: for example, `demo-config`, `demo-1` and `data-demo-1` all belong to cluster `demo`.
     pub(super) fn for_cluster_owning(
         api: &ApiServer,
         namespace: &str,
@@ -86,8 +85,7 @@ impl ClusterObjects {
         }
     }
 
-    /// Collects the objects of the cluster that a third-party operator manages, using `adapter` to find them. Such a
-    /// run has only one cluster, so every volume is taken to belong to it.
+    /// Collects the objects of a cluster that a third-party operator manages. `adapter` describes how to find them.
     pub(super) fn for_adapter(adapter: &Adapter, api: &ApiServer, namespace: &str) -> Option<Self> {
         let (api_version, kind) = cluster_kind(Some(adapter));
         let kind = api.resource_of_kind(api_version, kind)?;
@@ -97,6 +95,7 @@ impl ClusterObjects {
         let sizes = adapter.read.target.iter().chain([&adapter.read.wanted]);
         Some(Self {
             pods,
+            // Third-party operators are tested with only one cluster, so every volume belongs to it.
             claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)),
             volumes: api.list(&PERSISTENT_VOLUMES, None),
             nodes: api.list(&NODES, None),
@@ -187,8 +186,8 @@ impl ClusterObjects {
         disks.iter().map(inspect).collect()
     }
 
-    /// Returns the name by which the data-loss checks identify the PersistentVolume `volume`. This is normally the name
-    /// of its PVC. If a newer PVC has reused that name, it would match two volumes, so the name of `volume` is used.
+    /// Returns a unique name for the PersistentVolume `volume`: normally the name of its PVC. If a newer PVC has taken
+    /// that name, returns the PersistentVolume's own name, so that the old and new volumes are not confused.
     fn volume_tracking_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
@@ -197,8 +196,10 @@ impl ClusterObjects {
         if is_name_taken { object_name(volume) } else { claim }
     }
 
-    /// Whether a pod can still mount the PersistentVolume `volume`. Its original PVC must exist, and must be in use by
-    /// a pod if it is terminating. Also, some node must match the volume's node affinity. That node may be down.
+    /// Whether a pod can still mount the PersistentVolume `volume`. This requires that:
+    ///
+    /// - The volume's original PVC exists. A terminating PVC counts only while a pod uses it.
+    /// - Some node, even one that is down, matches the volume's node affinity.
     fn is_mountable(&self, volume: &Value) -> bool {
         let uid = &volume["spec"]["claimRef"]["uid"];
         let claim = self.claims.iter().find(|it| it["metadata"]["uid"] == *uid);
@@ -222,8 +223,9 @@ impl ClusterObjects {
 /// Whether the Raft log of `member` has diverged from the other members' logs. If so, its data does not count as a
 /// copy.
 ///
-/// The test compares member lists. Suppose that a member behind `member` and a member ahead of it (by applied index)
-/// both list some ID. A removed ID never rejoins, so `member` must list that ID too. If it does not, it has diverged.
+/// Divergence is inferred from member lists. For example, other members list ID X at applied indexes 10 and 30. A
+/// removed ID never rejoins, so X was also a member at index 20. If `member` is at index 20 and lacks X, its log has
+/// diverged.
 fn has_raft_log_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);
