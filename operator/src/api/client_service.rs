@@ -41,7 +41,7 @@ impl ClientService {
         let mut errors = Vec::new();
         if let Some(key) = self.metadata.first_reserved_key() {
             errors.push(format!(
-                "{path}.metadata has the key {key}, which is reserved: choose another key"
+                "{path}.metadata sets the label or annotation {key}, which is reserved: choose another key"
             ));
         }
         let reserved = RESERVED_SERVICE_FIELDS.into_iter().find(|it| self.spec.contains_key(*it));

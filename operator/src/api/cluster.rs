@@ -27,7 +27,8 @@ pub const MAX_CLUSTER_SIZE: u32 = 9;
 /// The EtcdCluster annotation that stops the operator from changing the cluster's members.
 pub const PAUSED_ANNOTATION: &str = "etcd.etcd.io/paused";
 
-/// The EtcdCluster annotation with a comma-separated list of members to stop. Their pods and volumes are kept.
+/// The EtcdCluster annotation that fences members: etcd is stopped, but their pods and volumes are kept. The value is a
+/// comma-separated list of member names.
 pub const FENCED_ANNOTATION: &str = "etcd.etcd.io/fenced";
 
 /// Desired state of the etcd cluster.
@@ -209,7 +210,8 @@ impl EtcdCluster {
         value.is_some_and(|it| !is_off(&it.trim().to_lowercase()))
     }
 
-    /// Returns the member names in the `fenced` annotation, as the user wrote them.
+    /// Returns the names of the members that the user has asked to stop with the `fenced` annotation. The names are not
+    /// validated.
     #[must_use]
     pub fn fenced_member_names(&self) -> Vec<String> {
         let list = self.annotations().get(FENCED_ANNOTATION);
@@ -218,7 +220,7 @@ impl EtcdCluster {
     }
 }
 
-/// Identifies a version of a cluster's desired state. The value changes when the EtcdCluster is edited, paused,
+/// A fingerprint of an EtcdCluster's desired state. It changes when the spec is edited, or when the cluster is paused,
 /// resumed, deleted or recreated.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DesiredStateVersion {
@@ -255,7 +257,8 @@ fn default_image() -> String {
     "gcr.io/etcd-development/etcd".to_owned()
 }
 
-/// Returns the default resource requests. They suit a small member, which uses 35 MiB and 50 millicores when idle.
+/// Returns the default CPU and memory requests of a member. For comparison, a small idle member uses 50 millicores and
+/// 35 MiB.
 fn default_resources() -> ResourceRequirements {
     let requests = [("cpu", "100m"), ("memory", "128Mi")];
     let requests = requests.map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned())));

@@ -26,7 +26,8 @@ pub(crate) const REASON_BOOTSTRAPPING: &str = "Bootstrapping";
 pub(crate) const REASON_RESUMING: &str = "Resuming";
 /// Reason for `Available=False`: the members are joining an existing cluster, and none is a voter yet.
 pub(crate) const REASON_JOINING: &str = "Joining";
-/// Reason for `Available=False`: `spec.size` is 0, and the etcd cluster continues on members managed elsewhere.
+/// Reason for `Available=False`: `spec.size` is 0, and the etcd cluster has been handed over to external members, which
+/// this EtcdCluster does not manage.
 pub(crate) const REASON_MOVED_OUT: &str = "MovedOut";
 /// Reason for `Ready=False`: a restore request was rejected, and its annotation is still set.
 pub(crate) const REASON_RESTORE_REJECTED: &str = "RestoreRejected";

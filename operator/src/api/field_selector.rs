@@ -1,9 +1,11 @@
-//! Finds fields by their path in the free-form parts of a spec, such as `spec.podTemplate.spec`.
+//! Looks up fields by path in the parts of a spec that are kept as untyped JSON, such as `spec.podTemplate.spec`.
 
 use serde_json::{Map, Value};
 
-/// Returns the full path and the value of each non-null field that matches `pattern`. `path` is the path of `object`.
-/// A pattern is a list of field names, in which `[]` stands for every item of an array: `volumes[].secret.secretName`.
+/// Finds the non-null fields of `object` that match `pattern`, such as `volumes[].secret.secretName`. `[]` matches
+/// every item of an array.
+///
+/// Returns (field path, value) pairs. Each field path starts with `object_path`.
 pub(super) fn select_fields<'a>(
     object: &'a Map<String, Value>,
     object_path: &str,

@@ -1,8 +1,10 @@
 //! Parses a spec leniently, using its schema as a guide.
 //!
 //! Unambiguous mistakes, such as `8GiB` or a field name in the wrong case, are corrected. Any other invalid value is
-//! dropped and recorded as an error with a suggested fix. Such values get this far because the API server is set up to
-//! accept them: if it rejected them, `kubectl apply --force` would delete the object (see [`super::permissive_crd`]).
+//! dropped and recorded as an error with a suggested fix.
+//!
+//! The CRDs deliberately accept invalid values, because `kubectl apply --force` deletes an object whose update is
+//! rejected (see [`super::permissive_crd`]).
 //!
 //! Invariants: parsing never fails, so one invalid object cannot break the listing of the others.
 
@@ -27,7 +29,8 @@ const MAX_TYPOS: usize = 2;
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
-/// The schema `format` of a field that holds a revision or a time. Without it, the field would be parsed as a quantity.
+/// The schema `format` that marks a field as a restore target: an etcd revision or a timestamp. The parser needs this
+/// marker because it treats all other int-or-string fields as quantities.
 pub(super) const RESTORE_TARGET_FORMAT: &str = "restore-target";
 
 pub(super) struct ParsedSpec {
@@ -282,8 +285,10 @@ impl SpecParser<'_> {
     }
 }
 
-/// Removes API server defaults that would override a miscapitalized field. For example, if the user writes `Size` under
-/// an older CRD, the API server adds the default `size`. Removing `size` lets the user's value take effect.
+/// Removes each default value that would override a field that the user wrote in the wrong case.
+///
+/// For example, the user writes `Size: 5`. With an older CRD, the API server finds no `size` and adds the default
+/// `size: 3`. This function removes `size: 3`, so that the user's value applies.
 fn drop_shadowing_defaults(mut fields: Map<String, Value>, schema: &Value) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return fields };
     let is_shadowing = |name: &&String| {
@@ -297,8 +302,8 @@ fn drop_shadowing_defaults(mut fields: Map<String, Value>, schema: &Value) -> Ma
     fields
 }
 
-/// Whether the user may write the single value `bare` in place of the object at `path`, as in `storage: 8Gi`. An array
-/// is never accepted as such a shorthand, and `spec` itself has no shorthand.
+/// Whether `value` can be a shorthand for the object at `path`, as `storage: 8Gi` is for `storage: {size: 8Gi}`. False
+/// if `value` is an array, or if `path` is `spec` itself.
 fn is_scalar_shorthand_allowed(value: &Value, path: &str) -> bool {
     !value.is_array() && path.contains('.')
 }
@@ -310,7 +315,8 @@ fn as_integer(value: &Value) -> Option<i64> {
     value.as_i64().or(exact.map(|it| it as i64))
 }
 
-/// Parses a number with an optional unit (`2Gi`, `100ms`) into the field's unit: bytes or milliseconds.
+/// Parses an integer that may have a unit. If `path` ends in `Ms`, parses a duration such as `2s` into milliseconds.
+/// Otherwise parses a quantity such as `2Gi`.
 fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
     if path.ends_with("Ms") {
         let (number, scale) = match text.strip_suffix("ms") {
@@ -324,7 +330,8 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
     i64::try_from(amount / 1000).ok().filter(|_| amount % 1000 == 0)
 }
 
-/// Whether `written` equals `known`, ignoring case and up to two typos.
+/// Whether `name` is `known_name` or a likely misspelling of it. Ignores case, and allows an edit distance of at most 2
+/// (less for short names).
 pub(super) fn is_similar_name(name: &str, known_name: &str) -> bool {
     if name.len().abs_diff(known_name.len()) > MAX_TYPOS {
         return false;

@@ -10,16 +10,16 @@ use super::schema;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinStatus {
-    /// Whether the joined cluster had etcd authentication enabled. If so, the operator never disables authentication,
-    /// and keeps the client certificates that it needs to log in.
+    /// Whether authentication was already enabled in the etcd cluster that this cluster joined. If so, the operator
+    /// never disables authentication, and keeps the client certificates that it needs to log in.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub authentication: bool,
-    /// etcd users that were managed through EtcdUser objects in the joined cluster. The operator does not change such a
-    /// user until this cluster has an EtcdUser of the same name.
+    /// Names of the etcd users that EtcdUser objects managed in the original cluster, before this cluster joined it.
+    /// The operator leaves each user unchanged until an EtcdUser of that name refers to this cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<String>,
-    /// When the operator saw the approval to remove the external members. They are removed only after a backup newer
-    /// than this time is complete. Absent if `spec.backup` is not set.
+    /// Time at which the operator saw the user's approval to remove the joined cluster's original members. The operator
+    /// removes those members only after a newer backup has completed. Absent if `spec.backup` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub removal_approved_at: Option<Time>,

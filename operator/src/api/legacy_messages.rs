@@ -1,4 +1,5 @@
-//! Extracts state from the status messages of older operator builds, which had no status fields for that state.
+//! Parses the status messages of older operator builds. Those builds reported some facts, such as why a restore failed,
+//! only as message text. Current builds have status fields for them.
 //!
 //! The functions here are used only if the status lacks the newer field. No other code parses the operator's own
 //! messages. The strings here must match what the older builds wrote, so do not update them when rewording a message.
@@ -27,7 +28,8 @@ pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
     }
 }
 
-/// Whether `message`, the error from looking up the backup to restore, reports a failed Kubernetes API request.
+/// Whether `message` reports a failed Kubernetes API request. Use only for errors from looking up the backup to
+/// restore.
 pub(crate) fn is_api_request_failure(message: &str) -> bool {
     message.starts_with("failed to")
 }

@@ -56,9 +56,10 @@ pub enum InvalidWindow {
 /// The largest daylight saving shift of any time zone.
 const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
-/// The maximum number of cron start times to examine when deciding whether a maintenance window is open. The search may
-/// have to cross four hours (`MAX_DST_SHIFT` before and after now). A schedule that fires every minute has 240 starts
-/// in that time.
+/// The maximum number of cron occurrences to examine when searching for the start of a maintenance window.
+///
+/// To allow for daylight saving changes, the search may have to skip four hours of occurrences (twice `MAX_DST_SHIFT`).
+/// At one per minute, that is 240.
 const MAX_CRON_OCCURRENCES: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -110,8 +110,10 @@ pub fn crds() -> [CustomResourceDefinition; 3] {
     [cluster_crd(), backup_crd(), user_crd()]
 }
 
-/// Adds the operator's annotations to `crd`, and removes most validation from its schema. The annotations stop Argo CD,
-/// Flux and Helm from deleting the CRD, because that would also delete every object of its kind.
+/// Prepares a generated CRD for installation by relaxing its schema and adding annotations.
+///
+/// One annotation records the schema revision. The others stop Argo CD, Flux and Helm from deleting the CRD, which
+/// would also delete every object of its kind.
 fn make_crd_installable(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let annotations = [
         (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),

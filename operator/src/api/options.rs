@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::schema;
 
-/// etcd configuration options. An omitted option takes the operator's default if its description names one, and etcd's
-/// default otherwise. Clusters created before the operator had its own defaults continue to use etcd's defaults.
+/// etcd configuration options. Omitted options use etcd's defaults, unless their description gives a different default.
+/// Clusters created before the operator introduced its own defaults keep etcd's defaults.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdOptions {
@@ -99,19 +99,19 @@ pub enum LogLevel {
 }
 
 impl EtcdOptions {
-    /// Returns the heartbeat interval in milliseconds, or etcd's default.
+    /// Returns the configured heartbeat interval in milliseconds. If unset, returns etcd's default of 100.
     #[must_use]
     pub fn effective_heartbeat_ms(&self) -> i64 {
         self.heartbeat_interval_ms.unwrap_or(100)
     }
 
-    /// Returns the election timeout in milliseconds, or etcd's default.
+    /// Returns the configured election timeout in milliseconds. If unset, returns etcd's default of 1000.
     #[must_use]
     pub fn effective_election_timeout_ms(&self) -> i64 {
         self.election_timeout_ms.unwrap_or(1000)
     }
 
-    /// Returns the database quota in bytes, or etcd's default.
+    /// Returns the configured database quota in bytes. If unset, returns etcd's default of 2 GiB.
     #[must_use]
     pub fn effective_quota_bytes(&self) -> i64 {
         self.quota_backend_bytes.unwrap_or(2 << 30)

@@ -1,10 +1,12 @@
 //! Removes most validation from the installed CRDs. The operator validates specs itself ([`super::input`]).
 //!
-//! Validation by the API server is dangerous: if it rejects an update, `kubectl apply --force` and Flux with `force`
-//! delete the object and everything that the object owns. So the API server rejects an EtcdCluster `spec` in only two
-//! cases: `size` is not an integer (the scale subresource needs one), or a scalar is given where an object is expected.
-//! An EtcdBackup or EtcdUser is rejected if the previous operator release could not parse it; see
-//! [`enforced_schema_keywords`].
+//! Validation by the API server is dangerous. When an update is rejected, `kubectl apply --force` and Flux with `force`
+//! delete the object, along with everything that it owns.
+//!
+//! The API server still rejects a `spec` in these cases:
+//! - An EtcdCluster's `size` is not an integer. The scale subresource needs one.
+//! - An EtcdCluster has a scalar where an object is expected.
+//! - The previous operator release could not parse the EtcdBackup or EtcdUser (see [`enforced_schema_keywords`]).
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::{Map, Value, json};
@@ -28,7 +30,8 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
     "x-kubernetes-validations",
 ];
 
-/// Field names that identify the spec objects which users may write as a scalar: `tls: true`, `clusterRef: demo`.
+/// Field names used to recognize the objects that have a scalar shorthand. For example, `clusterRef` has the field
+/// `name`, and can be shortened to `clusterRef: demo`. `tls` has `mode`, and can be shortened to `tls: true`.
 const FIELDS_OF_SHORTHAND_OBJECTS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
@@ -37,9 +40,10 @@ const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
 /// The schema extension that disables pruning (Kubernetes documentation, "Specifying a structural schema").
 const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// Returns the schema validation keywords that the installed CRD of `kind` still enforces. They keep out malformed
-/// objects, such as one with `clusterRef: demo`. This makes it safe to roll the operator back: one malformed object
-/// would stop an older release from listing any object of that kind.
+/// Returns the validation keywords, such as `required`, that stay in the installed CRD of `kind`.
+///
+/// They make it safe to roll back the operator. An older release fails to list a kind if it cannot parse one of the
+/// objects, such as one with `clusterRef: demo`. These keywords make the API server reject such objects.
 fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
@@ -138,8 +142,10 @@ fn relax_schema(schema: &mut Value, kept_keywords: &[&str]) {
     }
 }
 
-/// Removes all defaults from `schema`, recursively. The operator applies them itself when it parses the spec. If the
-/// CRD had defaults and a user wrote `Size: 100Gi` by mistake, the API server would add a conflicting `size: 1Gi`.
+/// Removes all defaults from `schema`, recursively. The operator applies them itself when it parses the spec.
+///
+/// Defaults in the CRD would conflict with miscapitalized fields. Given `Size: 100Gi`, the API server would treat
+/// `size` as unset and add `size: 1Gi`.
 fn strip_defaults(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else { return };
     schema.remove("default");
@@ -147,9 +153,10 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a type hint, such as "A number.", to a field's description. `loses_type` means that the field's `type` will
-/// be removed from the schema, so `kubectl explain` will show only `<Object>`. Such a field gets the hint even if it
-/// has no description.
+/// Appends a type hint, such as "A number.", to a field's description.
+///
+/// Set `is_type_removed` if the installed CRD omits the field's `type`. `kubectl explain` shows such a field as
+/// `<Object>`, so the hint is added even if there is no description.
 fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);
@@ -157,7 +164,7 @@ fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let is_int_or_string = schema.contains_key("x-kubernetes-int-or-string");
     let hint = match (values, kind) {
         (Some(values), _) => format!("One of {}.", values.join(", ")),
-        (None, Some("boolean")) => "true or false.".to_owned(),
+        (None, Some("boolean")) => "Either true or false.".to_owned(),
         (None, Some("object")) if is_type_removed => "An object.".to_owned(),
         (None, Some("integer" | "number")) => "A number.".to_owned(),
         (None, Some("string")) => "A string.".to_owned(),

@@ -1,7 +1,9 @@
-//! Finds the privileged settings in `spec.podTemplate`, which restricted mode rejects.
+//! Finds the privileged settings in `spec.podTemplate`, which the operator rejects in restricted mode.
 //!
-//! These are the settings that the baseline Pod Security Standard of Kubernetes 1.34 forbids, and also privilege
-//! escalation, the root user, `nodeName`, and the volume types that the restricted standard forbids.
+//! These settings count as privileged:
+//! - Everything that the Baseline Pod Security Standard of Kubernetes 1.34 forbids.
+//! - The volume types that the Restricted Pod Security Standard forbids.
+//! - Privilege escalation, the root user and `nodeName`.
 //!
 //! Field names are compared exactly, as the API server does. Validation rejects every other spelling.
 
@@ -106,12 +108,13 @@ const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
     "seccomp.security.alpha.kubernetes.io/pod",
 ];
 
-/// A callback that reports a forbidden setting. Takes the field's path, a description of its value, and the advice.
+/// A callback that reports a forbidden setting. The arguments are the field's path, the problem and the fix, for
+/// example `("spec.podTemplate.spec.hostPID", "is true", "remove it")`.
 pub(super) type RejectFn<'a> = dyn FnMut(&str, &str, &str) + 'a;
 
 impl PodTemplate {
-    /// Calls `reject` for each privileged setting. The template may be invalid, and the caller need not call
-    /// `with_spec_fields_hoisted` first.
+    /// Calls `reject` for each privileged setting, such as `hostNetwork: true`. Checks the fields in both `podTemplate`
+    /// and `podTemplate.spec`, and also works on an invalid template.
     pub(super) fn find_privileged_settings(&self, reject: &mut RejectFn<'_>) {
         let path = "spec.podTemplate.spec";
         if let Value::Object(context) = json!(self.security_context) {
@@ -185,8 +188,10 @@ fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut RejectF
     }
 }
 
-/// Returns the first strategic merge patch directive in `object`, such as `$retainKeys`. A directive could remove the
-/// operator's security settings from a pod, and ordinary validation lets one through if its value is empty.
+/// Returns the first strategic merge patch directive in `object`, such as `$retainKeys`.
+///
+/// A directive could remove the operator's security settings from a pod. The check for unknown fields does not catch
+/// every directive, because it ignores fields with empty values.
 fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
     fn find_directive_in_value(value: &Value) -> Option<&String> {
         match value {

@@ -24,7 +24,8 @@ const RESERVED_MOUNT_PATHS: [&str; 4] = [DATA_MOUNT, CONFIG_MOUNT, TLS_MOUNT, CA
 /// The volume name that users write to mount the data volume. The volume's real name contains the cluster's UID.
 const DATA_VOLUME_ALIAS: &str = "data";
 
-/// Fields that are accepted in two places: in `spec.podTemplate.spec`, and directly in `spec.podTemplate` (older).
+/// The PodSpec fields that users may write in either of two places. For example, `podTemplate.spec.affinity` is
+/// equivalent to the older `podTemplate.affinity`.
 const TOP_LEVEL_POD_SPEC_FIELDS: [&str; 7] = [
     "affinity",
     "imagePullSecrets",
@@ -50,7 +51,8 @@ const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
     ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
 impl PodTemplate {
-    /// Returns a copy in which fields such as `spec.affinity` are moved up to the `PodTemplate` field of the same name.
+    /// Returns a copy with `podTemplate.spec.affinity` moved to `podTemplate.affinity`, and likewise for every other
+    /// field that users may write in either place.
     #[must_use]
     pub(crate) fn with_spec_fields_hoisted(&self) -> Self {
         if !TOP_LEVEL_POD_SPEC_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
@@ -73,7 +75,7 @@ impl PodTemplate {
         if let Some(field) = RESERVED_POD_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
         {
             errors.push(format!("{prefix}.{field} cannot be set, because the field is managed by \
-                the operator"));
+                the operator: remove the field"));
         }
         let containers = array_items(&self.spec, "containers");
         for container in containers.filter(|it| it["name"] == ETCD_CONTAINER) {
@@ -83,7 +85,7 @@ impl PodTemplate {
             errors.extend(other.map(|field| {
                 format!(
                     "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container, \
-                     which accepts only {}. For other settings, use spec.image, spec.resources or \
+                     which accepts only these fields: {}. For other settings, use spec.image, spec.resources or \
                      spec.options",
                     ALLOWED_CONTAINER_FIELDS.join(", ")
                 )
@@ -99,7 +101,7 @@ impl PodTemplate {
             let mut paths = mounts.filter_map(|it| it["mountPath"].as_str());
             if let Some(path) = paths.find(|path| is_under_reserved_mount_path(path)) {
                 errors.push(format!(
-                    "{prefix}.containers has the mountPath {path}, which overlaps a volume that \
+                    "{prefix}.containers: the etcd container's mountPath {path} overlaps a volume that \
                      the operator mounts: choose another path"
                 ));
             }
@@ -109,7 +111,7 @@ impl PodTemplate {
             volumes.find(|name| RESERVED_VOLUMES.contains(name) || name.starts_with("data-"))
         {
             errors.push(format!(
-                "{prefix}.volumes has a volume {name}, but that name is reserved by the operator: \
+                "{prefix}.volumes defines the volume {name}, whose name is reserved by the operator: \
                  choose another name"
             ));
         }
@@ -132,7 +134,7 @@ impl PodTemplate {
         array_items(&self.spec, "containers").filter(|it| it["name"] != ETCD_CONTAINER)
     }
 
-    /// Returns the containers of every kind, each with its path.
+    /// Returns the template's regular, init and ephemeral containers, each with its field path.
     pub(super) fn all_containers(&self) -> impl Iterator<Item = (String, &Map<String, Value>)> {
         let lists = ["containers[]", "initContainers[]", "ephemeralContainers[]"].into_iter();
         let found =
@@ -140,7 +142,8 @@ impl PodTemplate {
         found.filter_map(|(path, container)| Some((path, container.as_object()?)))
     }
 
-    /// Whether pod readiness depends on more than etcd: on sidecars (including native sidecars) or on readiness gates.
+    /// Whether the template adds sidecars (including native sidecars) or readiness gates. These can make a pod unready
+    /// while etcd itself is ready.
     pub(crate) fn has_extra_readiness_checks(&self) -> bool {
         let mut init_containers = array_items(&self.spec, "initContainers");
         self.sidecars().next().is_some()
@@ -233,8 +236,8 @@ fn array_items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<I
     spec.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
-/// Merges the user's `etcd` container into the generated one. Appends the user's environment variables, except for
-/// `POD_NAME`.
+/// Merges the user's settings for the `etcd` container into the container that the operator generated. Lists such as
+/// `env` are appended to. The user cannot override the `POD_NAME` variable.
 fn merge_etcd_container(generated: &mut Value, overrides: &Value) {
     for field in ALLOWED_CONTAINER_FIELDS {
         match (field, &overrides[field]) {
@@ -252,7 +255,8 @@ fn merge_etcd_container(generated: &mut Value, overrides: &Value) {
     }
 }
 
-/// Removes duplicate environment variables. A later definition replaces the first one in place.
+/// Removes duplicate environment variables. Each variable keeps the position of its first definition and the value of
+/// its last.
 fn deduplicate_env_vars(variables: &mut Vec<Value>) {
     let mut positions = BTreeMap::new();
     for variable in std::mem::take(variables) {

@@ -1,6 +1,7 @@
 //! Validates the names of the Kubernetes objects that a spec refers to.
 //!
-//! kube puts a name into the request path without escaping it, so a name such as `../x` must never pass as valid.
+//! The `kube` crate puts object names into request URLs without escaping them. A name such as `../x` could therefore
+//! address a different resource, and must be rejected.
 
 use super::{
     EtcdClusterSpec, PodTemplate, SecretReference, SpecError, Store, field_selector::select_fields,
@@ -34,8 +35,8 @@ const CONTAINER_REFERENCE_FIELDS: [&str; 4] = [
 /// A spec field that refers to a Kubernetes object, as (field path, object name).
 pub(super) type Reference<'a> = (String, &'a str);
 
-/// Returns an error for each reference that is not an object name. An empty name is accepted: it means "none" where the
-/// schema allows it.
+/// Returns an error for each reference whose name is not a valid Kubernetes object name. Empty names are skipped,
+/// because they mean that an optional reference is unset.
 pub(super) fn object_name_errors<'a>(
     references: impl IntoIterator<Item = Reference<'a>>,
 ) -> Vec<SpecError> {
@@ -102,7 +103,10 @@ impl EtcdClusterSpec {
 }
 
 impl PodTemplate {
-    /// Returns the Kubernetes objects that the template refers to. Call [`Self::with_spec_fields_hoisted`] first.
+    /// Returns the template's references to Kubernetes objects, such as Secrets and ConfigMaps.
+    ///
+    /// Call [`Self::with_spec_fields_hoisted`] first, because this method does not look for `priorityClassName` or
+    /// `imagePullSecrets` in `podTemplate.spec`.
     fn references(&self) -> Vec<Reference<'_>> {
         let (path, spec_path) = ("spec.podTemplate", "spec.podTemplate.spec");
         let class = self.priority_class_name.as_ref();

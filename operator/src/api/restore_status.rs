@@ -31,7 +31,8 @@ pub struct RestoreStatus {
     /// Revision of the original cluster up to which the data was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// Time up to which the restored data has every acknowledged write. Absent if the restore source records no times.
+    /// Point in time that the data was restored to. Every write acknowledged up to this time is included. Absent if the
+    /// restore source has no timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,

@@ -35,7 +35,8 @@ impl FromStr for RestoreTarget {
     }
 }
 
-/// Returns a hint if `name`, which names no EtcdBackup, looks like a restore target without its leading `@`.
+/// Returns a hint to add the leading `@` if `name` looks like a restore target, such as `812344` or `latest`. Call this
+/// when a restore request matches no EtcdBackup.
 #[must_use]
 pub fn missing_prefix_hint(name: &str) -> Option<String> {
     let name = name.trim();

@@ -17,7 +17,8 @@ use super::{
 /// rejects it in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
-/// The maximum number of pod labels, as in the schema. Bounds the quadratic cost of choosing a backup pod's labels.
+/// The maximum number of labels in `spec.podTemplate.metadata`, matching the schema. The limit is needed because
+/// selecting which of these labels to copy to a backup pod takes quadratic time.
 const MAX_POD_LABELS: usize = 64;
 
 pub(super) type ValidationErrors = Vec<String>;
@@ -28,7 +29,7 @@ impl EtcdClusterSpec {
         let pruned = pruned.map(String::as_str).find(|key| *key == ARGO_SYNC_OPTIONS_ANNOTATION);
         let reserved = self.storage.metadata.first_reserved_key().or(pruned).map(|key| {
             format!(
-                "spec.storage.metadata has the key {key}, which is reserved: choose another key"
+                "spec.storage.metadata sets the label or annotation {key}, which is reserved: choose another key"
             )
         });
         let tls = self.tls.iter().filter_map(TlsOptions::validation_error);
@@ -97,7 +98,7 @@ impl EtcdOptions {
         let number = retention.strip_suffix(['s', 'm', 'h']).unwrap_or(retention);
         let by_revision = self.auto_compaction_mode == Some(AutoCompactionMode::Revision);
         let why = if by_revision && !is_number(retention) {
-            "a number of revisions, such as 1000, when autoCompactionMode is revision"
+            "a number of revisions, such as 1000, because autoCompactionMode is revision"
         } else if !is_number(number) {
             "a duration such as 30m or 12h, or 0"
         } else {
@@ -140,7 +141,7 @@ impl BackupOptions {
             let (path, Continuous { interval, keep }) = ("spec.backup.continuous", continuous);
             if self.schedule.is_none() {
                 errors.push(format!(
-                    "{path} needs spec.backup.schedule, because the archived writes cannot be \
+                    "{path} needs spec.backup.schedule, because a continuous backup cannot be \
                      restored or pruned without regular full backups. Set a schedule"
                 ));
             }
@@ -161,7 +162,7 @@ impl BackupOptions {
 fn pasted_secret_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
     secret.filter(|it| contains_age_secret_key(&it.name)).map(|_| {
         format!(
-            "{path}.identitySecretRef contains a secret key instead of the name of a Secret. The \
+            "{path}.identitySecretRef contains an age secret key instead of the name of a Secret. The \
              key may have been exposed. Store the key in a Secret, and write the name of that \
              Secret here"
         )
@@ -192,8 +193,8 @@ impl Restore {
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
             errors.push(format!(
-                "{path} must have exactly one source: backupRef, cluster, file or dataDir. With \
-                 backupRef, omit `store`. With any other source, `store` is required"
+                "{path} must have exactly one source: backupRef, cluster, file or dataDir. Also \
+                 set `store` for cluster, file or dataDir, but not for backupRef"
             ));
         }
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());
@@ -243,7 +244,8 @@ impl Store {
             )
         } else if account.is_some_and(|it| it.trim().is_empty()) {
             Some(
-                "has a serviceAccountName but no account: set `account` to the name of the storage account",
+                "has a serviceAccountName but no Azure storage account: set azure.account to the \
+                 name of the storage account",
             )
         } else {
             None

@@ -1,7 +1,8 @@
 //! Five-field cron schedules. They are evaluated in UTC, so that daylight saving time never repeats or skips an hour.
 //!
-//! Invariants: a search covers at most 40 years, the longest gap between two years with the same calendar. A schedule
-//! that never fires is not searched at all, because croner would go on to the year 5000.
+//! Invariants: finding the next or previous occurrence scans at most 40 years, because every year's calendar recurs
+//! within that time. Schedules that never fire are detected during parsing. Otherwise the `croner` crate would scan up
+//! to the year 5000.
 
 use std::str::FromStr;
 
@@ -26,10 +27,10 @@ pub struct Schedule {
 impl FromStr for Schedule {
     type Err = CronError;
 
-    /// Parses a five-field cron expression. Rejects six fields, whose meaning would be ambiguous.
+    /// Parses a five-field cron expression. A sixth field is rejected, because it could mean either seconds or years.
     fn from_str(text: &str) -> Result<Self, CronError> {
         if text.chars().count() > MAX_SCHEDULE_CHARS {
-            let why = format!("shorten the schedule to at most {MAX_SCHEDULE_CHARS} characters");
+            let why = format!("the cron schedule is too long: use at most {MAX_SCHEDULE_CHARS} characters");
             return Err(CronError::InvalidPattern(why));
         }
         let parser =
@@ -39,11 +40,12 @@ impl FromStr for Schedule {
     }
 }
 
-/// Whether the cron `pattern` ever fires. No search through the years is needed: every date falls on every weekday in
-/// some year, and only February varies in length.
+/// Whether the cron `pattern` matches any real date and time. For example, `0 0 30 2 *` (30 February) does not.
 fn ever_fires(pattern: &CronPattern) -> bool {
     const LEAP_YEAR: i32 = 2024;
     const COMMON_YEAR: i32 = 2025;
+    // Every date falls on every weekday in some year, and only February varies in length. So it is enough to try each
+    // date with each weekday, and February with both lengths.
     let has_matching_day = |(year, month): (i32, u32)| {
         (0..7).map(Weekday::from_days_from_sunday).any(|weekday| {
             let mut days = 1..=days_in_month(year, month);
@@ -91,7 +93,8 @@ const CRON_FIELDS: [(&str, &str); 5] = [
     ("day of week", "0-7"),
 ];
 
-/// Says what is wrong with `text`, which does not parse as a [`Schedule`]. The parser's own errors name no field.
+/// Returns advice on how to fix the invalid cron expression `text`. Unlike the cron parser's errors, the advice says
+/// which of the five fields is wrong.
 pub(crate) fn describe_cron_error(text: &str) -> String {
     let written: Vec<&str> = text.split_whitespace().collect();
     if written.len() == CRON_FIELDS.len() {

@@ -76,8 +76,8 @@ pub(super) fn pull_secrets(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("imagePullSecrets")
 }
 
-/// Returns the schema of the Kubernetes 1.34 type `name`, read from an excerpt of the OpenAPI spec that is compiled in.
-/// Generating these schemas with `k8s-openapi` instead would add 30 s to every clean build.
+/// Returns the schema of the Kubernetes type `name` from `kubernetes-types.json`, an excerpt of the Kubernetes 1.34
+/// OpenAPI spec. Generating the schemas with `k8s-openapi` instead would add 30 s to every clean build.
 fn kubernetes_type_schema(name: &str) -> Schema {
     let all: Value =
         serde_json::from_str(include_str!("kubernetes-types.json")).unwrap_or_default();

@@ -1,7 +1,7 @@
-//! An error in a spec, and what it affects.
+//! Defines [`SpecError`], a validation error in a custom resource's spec.
 //!
-//! Invariants: a list of errors has a bounded size, however large the spec is. Errors beyond the limit are merged into
-//! one entry, which still says whether they affect backups or the pod template.
+//! Invariants: a list of errors has a bounded size, however large the spec is. Errors beyond the limit are summarized
+//! as "and N more errors". The summary still records whether any of them affects backups or the pod template.
 
 use std::borrow::Borrow;
 
@@ -22,7 +22,8 @@ pub(crate) struct SpecError {
 }
 
 impl SpecError {
-    /// Creates an error for the field at `path`. The path of an enclosing object, such as `spec.backup`, also works.
+    /// Creates an error for the field or object at `path`, such as `spec.backup`. The path is used only to decide
+    /// whether the error affects backups or the pod template.
     pub(crate) fn new(path: &str, message: &str) -> Self {
         Self {
             message: abbreviate(message, MAX_MESSAGE_CHARS),
@@ -32,7 +33,8 @@ impl SpecError {
         }
     }
 
-    /// Returns the error for an unparsed spec. The retention settings are then unknown, so the error affects backups.
+    /// Creates the error for a spec that is too large or too deeply nested to parse. The error counts as affecting
+    /// backups, because the operator cannot read how long to keep them.
     pub(super) fn for_unparsed_spec(message: &str) -> Self {
         Self { affects_backups: true, ..Self::new("spec", message) }
     }
@@ -51,7 +53,8 @@ impl SpecError {
         list
     }
 
-    /// Appends this error to `list`, or merges it into the last entry if the list is full.
+    /// Appends this error to `list`. Errors beyond `MAX_LISTED_ERRORS` are only counted, in a final entry that reads
+    /// "and N more errors".
     pub(crate) fn add_to(mut self, list: &mut Vec<Self>) {
         if list.len() >= MAX_LISTED_ERRORS {
             for other in list.drain(MAX_LISTED_ERRORS..) {
@@ -70,8 +73,8 @@ impl SpecError {
         list.iter().map(|it| it.count).sum()
     }
 
-    /// Whether this error is in a field that may decide where backups are stored or how long they are kept. True if the
-    /// field's path starts with the text `spec.backup`, so an unknown field such as `spec.backupPolicy` also counts.
+    /// Whether this error may affect where backups are stored or how long they are kept. This covers errors in
+    /// `spec.backup`, and unknown fields with the same prefix, such as `spec.backupPolicy`.
     pub(crate) fn affects_backups(&self) -> bool {
         self.affects_backups
     }
@@ -82,7 +85,7 @@ impl SpecError {
     }
 }
 
-/// Lets a list of errors be joined into one message.
+/// Borrows the error's message, so that `errors.join("; ")` works on a slice of errors.
 impl Borrow<str> for SpecError {
     fn borrow(&self) -> &str {
         &self.message

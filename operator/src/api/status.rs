@@ -35,7 +35,8 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub version: Option<String>,
-    /// Requested size of each member's volume. If the sizes differ, this is the largest.
+    /// Storage size that the members' PersistentVolumeClaims request. If they request different sizes, the largest is
+    /// shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::quantity")]
     pub volume_size: Option<Quantity>,
@@ -62,24 +63,27 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub recovered_at: Option<Time>,
-    /// Number of quorum recoveries for which the operator has finished retaining the dropped members' volumes.
+    /// Number of quorum recoveries whose leftover volumes have been protected from deletion. These are the volumes of
+    /// the members that a recovery removed.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
     /// Number of approved quorum recoveries that did not run, because the outage had already ended.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
-    /// True while this cluster's members are part of an etcd cluster that they joined (`spec.bootstrap.join`). Until
-    /// the user approves their removal, the original members also hold the data and could continue alone.
+    /// Whether the etcd cluster belongs to external members, as it does after `spec.bootstrap.join`. External members
+    /// are not run by this EtcdCluster. They hold the data too and could continue alone, until the user approves their
+    /// removal.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub guest: bool,
     /// Facts about the etcd cluster that this cluster has joined.
     #[serde(default, skip_serializing_if = "super::JoinStatus::is_empty")]
     pub join: super::JoinStatus,
-    /// Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses the index to
-    /// tell one outage from the next.
+    /// Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses this index as
+    /// the ID of the outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_at_index: Option<u64>,
-    /// Last etcd revision that continuous backup has stored. Set only while quorum is lost.
+    /// Last etcd revision that continuous backup has stored. Set only while quorum is lost, so that the backup can be
+    /// compared with the surviving members' data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logged_revision: Option<i64>,
     /// Annotations that the user can set to approve a pending action. The recommended annotation is listed first.
@@ -98,8 +102,8 @@ pub struct EtcdClusterStatus {
     /// State of TLS. Present only if the members have certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
-    /// Lease (NAMESPACE/NAME) of the operator shard that manages the cluster, or `none` while the cluster moves between
-    /// shards. Absent if the operator runs without shards.
+    /// Lease (NAMESPACE/NAME) that identifies which operator shard manages this cluster. The value is `none` while the
+    /// cluster moves between shards. The field is absent if the operator is not sharded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_lease: Option<String>,
     /// Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
@@ -109,7 +113,8 @@ pub struct EtcdClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// An annotation that the user can set to approve an action, such as a quorum recovery, that the operator waits for.
+/// An action that is waiting for the user's approval, such as a quorum recovery. The user approves the action by
+/// setting this annotation.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingApproval {
@@ -118,7 +123,7 @@ pub struct PendingApproval {
     /// Value to set the annotation to. If absent, set the annotation to the current time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// The `reason` of the status condition that explains what this annotation approves.
+    /// Why approval is needed, as a condition reason. The status condition with the same `reason` explains the action.
     pub reason: String,
 }
 
@@ -143,7 +148,8 @@ impl EtcdClusterStatus {
         self.cluster_id.is_some() && !self.is_awaiting_first_members()
     }
 
-    /// Clears `recoveredAt`, `loggedRevision`, `restore` and `pendingApprovals`, which CRDs before revision 25 lack.
+    /// Returns the status without `recoveredAt`, `loggedRevision`, `restore` and `pendingApprovals`. CRDs before
+    /// revision 25 do not have these fields.
     pub(crate) fn without_restore_fields(self) -> Self {
         let (recovered_at, logged_revision, restore) = (None, None, None);
         Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }
@@ -198,7 +204,8 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub last_seen: Option<Time>,
-    /// When the member became a learner, or last made progress as one. Absent once it votes.
+    /// Time at which this learner last made progress. Initially, the time at which the member became a learner. Absent
+    /// for a voting member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub learner_since: Option<Time>,

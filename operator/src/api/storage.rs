@@ -11,9 +11,9 @@ use super::{PodMetadata, schema};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of each volume. It can be increased if the StorageClass allows volume expansion. After an increase, members
-    /// restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set.
-    /// After a decrease, the operator replaces the members one at a time, if the database fits.
+    /// Size of each volume. Increasing the size requires a StorageClass that allows volume expansion. Members then
+    /// restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set. Decreasing
+    /// the size requires that the database still fits. Members are then replaced one at a time.
     #[serde(default = "default_storage_size")]
     #[schemars(schema_with = "schema::quantity")]
     pub size: Quantity,
@@ -32,8 +32,9 @@ pub struct Storage {
     pub metadata: PodMetadata,
 }
 
-/// Whether volumes are kept or deleted when their cluster is deleted. Under either policy, removing a member deletes
-/// its volume (the other members have all committed data), and a quorum recovery keeps the dropped members' volumes.
+/// Whether volumes are kept or deleted when their cluster is deleted. The policy does not apply to single members.
+/// Removing a member deletes its volume, because the other members have all committed data. A quorum recovery keeps the
+/// volumes of the members that it drops.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RetentionPolicy {
     /// Volumes are kept after the cluster is deleted. A new cluster does not reuse them automatically.

@@ -38,15 +38,16 @@ pub struct S3Store {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub prefix: Option<String>,
-    /// Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also require it.
+    /// Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
+    /// does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// URL of the store, for example https://s3.example.org. Defaults to Amazon S3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^https?://"))]
     pub endpoint: Option<String>,
-    /// Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
-    /// set. If `endpoint` is unset and the bucket name contains a dot, the path is always used.
+    /// Whether to use path-style URLs (HOST/BUCKET) instead of virtual-hosted URLs (BUCKET.HOST). Defaults to true if
+    /// `endpoint` is set. Without `endpoint`, a bucket with a dot in its name always uses path-style URLs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
     /// Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
@@ -57,7 +58,7 @@ pub struct S3Store {
     /// bucket's own setting applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_side_encryption: Option<ServerSideEncryption>,
-    /// ID or ARN of the KMS key to encrypt with. Implies aws:kms.
+    /// ID or ARN of the KMS key to encrypt with. If set, `serverSideEncryption` defaults to aws:kms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2048))]
     pub kms_key_id: Option<String>,
@@ -261,18 +262,20 @@ impl Store {
     }
 }
 
-/// The environment variable that holds the proxy URL for the backup store. It overrides all other proxy variables.
+/// The environment variable that holds the proxy URL for the backup store. It takes precedence over standard variables
+/// such as `HTTPS_PROXY`.
 pub const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
 
-/// The key of the CA bundle in a store's Secret. Agents mount it as a file, because a corporate bundle can be too large
-/// for an environment variable.
+/// The name of the entry that holds the CA bundle in the backup store's Secret. Backup and restore pods mount the
+/// bundle as a file, because it can be too large for an environment variable.
 pub const STORE_CA_KEY: &str = "ca.crt";
-/// The agent environment variable with the path of the store's CA bundle.
+/// The environment variable that gives backup and restore pods the path of the backup store's CA bundle.
 pub const STORE_CA_FILE_ENV_VAR: &str = "STORE_CA_FILE";
-/// The environment variable that gives backup and restore pods the path of their ServiceAccount token for Google.
+/// The environment variable that holds the path of a ServiceAccount token. Backup and restore pods use the token to
+/// authenticate to Google Cloud.
 pub const STORE_TOKEN_FILE_ENV_VAR: &str = "STORE_TOKEN_FILE";
 
-/// Maps a key of a store's Secret to an environment variable of the agent.
+/// Maps a key in the backup store's credentials Secret to an environment variable in backup and restore pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SecretKeyMapping {
     pub key: &'static str,

@@ -1,4 +1,4 @@
-//! Strict validation of Kubernetes types that are embedded in a spec.
+//! Validates the parts of a spec that use a Kubernetes type, such as the PodSpec in `spec.podTemplate.spec`.
 //!
 //! Finds unknown fields, which the API server would reject or silently prune.
 
@@ -16,8 +16,7 @@ pub(super) fn strict_decode_error<T: Serialize + DeserializeOwned>(
     }
 }
 
-/// Returns the path of the first non-empty field that is in `original` but was lost in `round_tripped`. Builds only
-/// that one path, because building every field's path would take quadratic time with long keys.
+/// Returns the path of the first non-empty field of `original` that is missing from `round_tripped`.
 fn find_dropped_field(original: &Value, round_tripped: &Value) -> Option<String> {
     let is_empty = |value: &Value| match value {
         Value::Null => true,
@@ -25,6 +24,7 @@ fn find_dropped_field(original: &Value, round_tripped: &Value) -> Option<String>
         Value::Array(items) => items.is_empty(),
         _ => false,
     };
+    // The path is built only once a field is found. Building every path would take quadratic time with long keys.
     match (original, round_tripped) {
         (Value::Object(original), round_tripped) => {
             original.iter().filter(|(_, value)| !is_empty(value)).find_map(|(name, value)| {

@@ -1,7 +1,7 @@
-//! The limits that the operator's administrator sets for everyone who may create its custom resources.
+//! The tenant policy, with which an administrator limits what users may request in the operator's custom resources.
 //!
-//! Invariants: the policy checks the parsed spec, from which objects are rendered, so spelling a field differently
-//! cannot bypass the policy. A spec that has other errors is checked too.
+//! Invariants: the policy checks a spec after parsing, which is the form that the operator acts on. A different
+//! spelling of a field therefore cannot bypass the policy. A spec that has other errors is checked too.
 
 use std::net::IpAddr;
 
@@ -17,12 +17,14 @@ const CERT_MANAGER_GROUP: &str = "cert-manager.io";
 /// Limits what the author of an EtcdCluster or EtcdBackup can make the operator do. The default allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TenantPolicy {
-    /// Whether to reject privileged pod fields, `externalIPs`, and unlisted ServiceAccounts, issuers and join targets.
+    /// Whether restricted mode is on. This mode rejects privileged pod settings and `externalIPs`. It also enforces the
+    /// allowlists for ServiceAccounts, issuers and hosts to join.
     pub restricted: bool,
-    /// ServiceAccounts that restricted mode allows besides `default`: `NAME` in any namespace, or `NAMESPACE/NAME`.
+    /// The ServiceAccounts that a spec may use in restricted mode. Each entry is `NAMESPACE/NAME`, or just `NAME` to
+    /// match in every namespace. The `default` ServiceAccount is always allowed.
     pub allowed_service_accounts: Vec<String>,
-    /// Issuers that restricted mode allows: `NAME` of any kind, `KIND/NAME`, or `Issuer/*` for every cert-manager
-    /// Issuer in a cluster's own namespace.
+    /// The certificate issuers that a spec may use in restricted mode. Each entry is `KIND/NAME`, or just `NAME` to
+    /// match every kind. `Issuer/*` allows all cert-manager Issuers in the cluster's own namespace.
     pub allowed_issuers: Vec<String>,
     /// Hosts outside its own namespace that a cluster may join: host names, IP addresses or `*.SUFFIX`.
     pub allowed_join_targets: Vec<String>,
@@ -82,8 +84,10 @@ impl TenantPolicy {
         );
     }
 
-    /// Checks a restore's source store against the policy. The store may come from an EtcdBackup that was never
-    /// checked: one read directly from the API server, or completed before restricted mode was turned on.
+    /// Checks that the policy allows the ServiceAccount with which a restore would read `store`.
+    ///
+    /// The store may come from an EtcdBackup that the policy has never checked. This happens if the EtcdBackup was read
+    /// directly from the API server, or if it completed before restricted mode was turned on.
     pub(crate) fn check_restore_store(&self, store: &Store, namespace: &str) -> Result<(), String> {
         let mut errors = Vec::new();
         if self.restricted {
@@ -98,7 +102,8 @@ impl TenantPolicy {
         if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
     }
 
-    /// Whether `spec.bootstrap.join` is limited to hosts in the cluster's own namespace or in `allowed_join_targets`.
+    /// Whether the policy limits which hosts `spec.bootstrap.join` may name. If so, each host must be in the cluster's
+    /// own namespace or be listed in `allowed_join_targets`.
     pub(crate) fn limits_join_targets(&self) -> bool {
         self.restricted || !self.allowed_join_targets.is_empty()
     }

@@ -33,14 +33,15 @@ pub struct TlsOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerReference>,
 
-    /// Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. If
-    /// true, any such certificate grants full access, or the permissions of the user named in its common name. Defaults
-    /// to false, but to true for existing clusters that already accept these certificates.
+    /// Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. Any
+    /// such certificate then grants full access, or the permissions of the user in its common name. Defaults to false.
+    /// Existing clusters that already accept these certificates default to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_issuer_for_clients: Option<bool>,
 
-    /// Whether members accept client certificates signed by the CA of the cluster that they joined
-    /// (`spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so.
+    /// Whether members accept client certificates signed by the CA in `spec.bootstrap.join.secretRef`, which belongs to
+    /// the etcd cluster that they joined. If unset, these certificates are accepted, and the `CertificatesValid`
+    /// condition mentions this.
     #[serde(rename = "trustJoinedCAForClients", default, skip_serializing_if = "Option::is_none")]
     pub trust_joined_ca_for_clients: Option<bool>,
 }
@@ -104,8 +105,9 @@ pub struct TlsStatus {
     /// Name of the Secret that clients connect with. It contains `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_name: Option<String>,
-    /// Expiry time of the server certificate. If renewal of a client or peer certificate is overdue, this may be that
-    /// certificate's expiry time instead. The operator renews the certificates it issues four months before expiry.
+    /// Expiry time of the server certificate. An overdue client or peer certificate may be reported here instead. A
+    /// certificate is overdue if it was not renewed on time: the operator renews those that it issues four months
+    /// before expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub not_after: Option<Time>,

@@ -15,17 +15,20 @@ pub const MAX_LEARNERS: usize = 2;
 
 struct MinorRelease {
     minor: u16,
-    /// The oldest allowed patch number of this minor release. Applies to new clusters and to version changes.
+    /// The lowest patch number that `spec.version` may be set to, for example 5 for 3.6.5. Checked when a cluster is
+    /// created or changes its version.
     least: u16,
     /// A description of the known bug that rules out patch releases older than `least`.
     fault: &'static str,
-    /// The oldest patch of the previous minor release that can share a cluster with this minor release.
+    /// The minimum patch number needed to upgrade to this minor release. For 3.6 it is 26: members on 3.6 can share a
+    /// cluster only with 3.5.26 or later.
     min_previous_patch: u16,
-    /// First patch that fixes GHSA-xg4h-6gfc-h4m8, which lets a user who can read one key watch all later keys.
+    /// The first patch number with the fix for GHSA-xg4h-6gfc-h4m8. That vulnerability lets a user who may read one key
+    /// watch every key that sorts after it.
     watch_leak_fix: u16,
 }
 
-/// First and last release with increased watch memory use (etcd issue 21355, reverted in 3.6.9).
+/// The first and last etcd versions in which a bug makes watches use more memory (etcd issue 21355, fixed in 3.6.9).
 const WATCH_MEMORY_BUG_VERSIONS: (EtcdVersion, EtcdVersion) =
     (EtcdVersion { major: 3, minor: 6, patch: 5 }, EtcdVersion { major: 3, minor: 6, patch: 8 });
 
@@ -90,7 +93,7 @@ pub enum VersionChangeError {
     TooLateBack {
         from: EtcdVersion,
         to: EtcdVersion,
-        /// The oldest patch of the requested minor release that can run in one cluster with version `from`.
+        /// The oldest version that `from` can be downgraded to directly.
         least: EtcdVersion,
     },
     /// The requested version has a known bug that can lose members or data.
@@ -127,7 +130,8 @@ pub struct RunningVersions {
 }
 
 impl RunningVersions {
-    /// Whether moving to `to` is a minor downgrade for every member. If so, etcd must first downgrade the databases.
+    /// Whether every member runs a later minor release than `to`. If so, etcd must downgrade the databases before the
+    /// members can run `to`.
     #[must_use]
     pub fn is_minor_downgrade(self, to: EtcdVersion) -> bool {
         self.earliest.is_later_minor_than(to)
@@ -180,8 +184,8 @@ pub struct BackupVersionTooNewError {
 }
 
 impl EtcdVersion {
-    /// Checks that this etcd version can restore a backup that was created by etcd version `made`. Fails if `made` is a
-    /// later minor release. If `made` cannot be parsed, the check passes, and etcd itself decides during the restore.
+    /// Checks that this etcd version can restore a backup created by etcd `backup_version`. A backup from a later minor
+    /// release is rejected. An unparsable `backup_version` passes, so etcd itself decides during the restore.
     pub(crate) fn check_can_restore(self, backup_version: &str) -> Result<(), BackupVersionTooNewError> {
         match backup_version.parse::<Self>() {
             Ok(made) if made.is_later_minor_than(self) => {

@@ -27,7 +27,7 @@ enum FlagType {
     Number,
     /// An integer with an upper bound, for etcd fields whose type is smaller than `uint64`.
     NumberUpTo(u64),
-    /// An integer of at least 1. Used for flags that limit how many files etcd keeps, where 0 would mean no limit.
+    /// An integer of at least 1. Used for flags such as `max-wals`, where 0 would make etcd keep old files forever.
     NumberAbove0,
     Switch,
     Duration,
@@ -46,7 +46,8 @@ const GO_UINT32_FLAG_TYPE: FlagType = NumberUpTo(u32::MAX as u64);
 /// The maximum sampling rate for tracing, which etcd measures in samples per million spans.
 const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
-/// The error for `initial-corrupt-check`. Users may copy that flag from kubeadm's etcd configuration, which sets it.
+/// The message that explains why the `initial-corrupt-check` flag is rejected. The flag has its own message because
+/// users may copy it from kubeadm's etcd configuration.
 const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would \
      keep healthy members from starting. Remove the setting, and use spec.options.compactHashCheck to \
      detect corruption";
@@ -54,7 +55,7 @@ const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corru
 #[derive(Clone, Copy)]
 enum NameInEtcd35 {
     Same,
-    /// etcd 3.5 knows the flag under its current name with the prefix `experimental-`.
+    /// In etcd 3.5, the flag's name has the prefix `experimental-`.
     Experimental,
     Renamed(&'static str),
 }
@@ -161,7 +162,7 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     }
     let names = SUPPORTED_FLAGS.map(|(name, ..)| name).join(", ");
     Some(format!(
-        "cannot be set, because the flag is either unsupported or managed by the operator. Remove \
+        "cannot be set, because the operator does not let users configure this flag. Remove \
          the flag. The supported flags are {names}"
     ))
 }
@@ -176,7 +177,7 @@ fn feature_gate_advice(item: &str) -> String {
             "Instead of the feature gate {gate}, set spec.options.compactHashCheck"
         ),
         (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
-        (None, _) => format!("{gate} is not supported: remove it"),
+        (None, _) => format!("The feature gate {gate} is not supported: remove it"),
     }
 }
 
@@ -223,7 +224,8 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     })
 }
 
-/// Returns the extra disk space in bytes that `max-wals` needs beyond etcd's default of five WAL files of 64 MB.
+/// Returns the additional disk space, in bytes, that etcd needs if `max-wals` is above its default of 5. Each
+/// additional WAL file takes 64 MB.
 pub(crate) fn extra_wal_bytes(flags: &BTreeMap<String, String>) -> i128 {
     const DEFAULT_MAX_WALS: i128 = 5;
     let files = flag_value(flags, "max-wals").and_then(|value| value.parse::<i128>().ok());
@@ -234,7 +236,7 @@ fn expected_format(flag_type: FlagType) -> String {
     let text = match flag_type {
         Text => "text",
         CipherSuites => {
-            "Go cipher suite names without quotes, separated by commas, such as \
+            "a comma-separated list of unquoted Go cipher suite names, such as \
              TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
         }
         TokenProvider => {
@@ -411,7 +413,7 @@ mod tests {
         let gates = "LeaseCheckpoint=true, CompactHashCheck=false,Other=true";
         let advice = "cannot be set directly. Instead of the feature gate LeaseCheckpoint, set \
             the flag enable-lease-checkpoint. Instead of the feature gate CompactHashCheck, set \
-            spec.options.compactHashCheck. Other is not supported: remove it";
+            spec.options.compactHashCheck. The feature gate Other is not supported: remove it";
         assert_eq!(why("feature-gates", gates), advice);
     }
 }
