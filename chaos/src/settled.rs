@@ -8,15 +8,15 @@ use operator::k8s::quantity::to_thousandths;
 use crate::{Observation, observation::ObservedCluster};
 
 impl Observation {
-    /// Checks that the cluster has converged. It must have exactly `count` healthy voters, and no learners or extra
+    /// Checks that the cluster has converged. It must have exactly `voter_count` healthy voters, and no learners or extra
     /// pods. The voters must agree on the membership and the leader. The cluster must match its spec and have a current
     /// status.
     ///
     /// # Errors
     /// Describes the first unmet requirement.
-    pub fn check_converged(&self, count: u32) -> Result<(), String> {
+    pub fn check_converged(&self, voter_count: u32) -> Result<(), String> {
         let resource = self.resource.as_ref().ok_or("there is no EtcdCluster")?;
-        self.check_members_agree(count)?;
+        self.check_members_agree(voter_count)?;
         let mut members = self.pods.iter().filter_map(|pod| pod.member.as_ref());
         if let Some(other) = members.find(|it| it.version != resource.version) {
             let (actual, desired) = (&other.version, &resource.version);
@@ -26,18 +26,18 @@ impl Observation {
         if resource.observed_generation != Some(resource.generation) {
             return Err("status.observedGeneration still refers to an earlier spec".to_owned());
         }
-        if resource.ready != count {
-            return Err(format!("the status says {} ready members, not {count}", resource.ready));
+        if resource.ready != voter_count {
+            return Err(format!("the status says {} ready members, not {voter_count}", resource.ready));
         }
         Ok(())
     }
 
     /// Checks that every pod has the memory limit and the volume from the spec, and that no PVC is being deleted.
-    fn check_pods_match_spec(&self, resource: &ObservedCluster) -> Result<(), String> {
+    fn check_pods_match_spec(&self, cluster: &ObservedCluster) -> Result<(), String> {
         let shown = |text: &Option<String>| text.clone().unwrap_or_else(|| "none".to_owned());
         for pod in &self.pods {
-            if !is_same_quantity(pod.memory_limit.as_deref(), resource.memory_limit.as_deref()) {
-                let (limit, desired) = (shown(&pod.memory_limit), shown(&resource.memory_limit));
+            if !is_same_quantity(pod.memory_limit.as_deref(), cluster.memory_limit.as_deref()) {
+                let (limit, desired) = (shown(&pod.memory_limit), shown(&cluster.memory_limit));
                 return Err(format!(
                     "pod {} has memory limit {limit}, expected {desired}",
                     pod.name
@@ -46,14 +46,14 @@ impl Observation {
             if pod.volume_going {
                 return Err(format!("the PVC of pod {} is terminating", pod.name));
             }
-            let classes = pod.storage_class.as_ref().zip(resource.storage_class.as_ref());
+            let classes = pod.storage_class.as_ref().zip(cluster.storage_class.as_ref());
             if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
                 return Err(format!(
                     "the PVC of pod {} has StorageClass {class}, expected {desired}",
                     pod.name
                 ));
             }
-            let (size, desired) = (&pod.volume_size, &resource.volume_size);
+            let (size, desired) = (&pod.volume_size, &cluster.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let (size, desired) = (shown(size), shown(desired));
                 return Err(format!("pod {} has volume size {size}, expected {desired}", pod.name));
@@ -62,14 +62,14 @@ impl Observation {
         Ok(())
     }
 
-    /// Checks that the cluster consists of `count` healthy voters that agree on the membership and the leader. Does not
+    /// Checks that the cluster consists of `voter_count` healthy voters that agree on the membership and the leader. Does not
     /// look at the EtcdCluster's status.
     ///
     /// # Errors
     /// Describes the first unmet requirement.
-    pub fn check_members_agree(&self, count: u32) -> Result<(), String> {
-        if self.pods.len() != count as usize {
-            return Err(format!("there are {} pods instead of {count}", self.pods.len()));
+    pub fn check_members_agree(&self, voter_count: u32) -> Result<(), String> {
+        if self.pods.len() != voter_count as usize {
+            return Err(format!("there are {} pods instead of {voter_count}", self.pods.len()));
         }
         let mut leaders = BTreeSet::new();
         let mut clusters = BTreeSet::new();
@@ -100,7 +100,7 @@ impl Observation {
                 ));
             }
         }
-        if count == 0 {
+        if voter_count == 0 {
             return Ok(());
         }
         if clusters.len() != 1 {

@@ -80,10 +80,10 @@ fn parse_first_component(text: &str) -> (Option<u64>, &str) {
     (known.and_then(|(_, millis)| decimal_to_millis(number, millis)), rest)
 }
 
-/// Multiplies a decimal `number` by `unit` milliseconds. Returns `None` unless the result is a whole number.
-fn decimal_to_millis(number: &str, unit: u64) -> Option<u64> {
+/// Multiplies a decimal `number` by `unit_millis` milliseconds. Returns `None` unless the result is a whole number.
+fn decimal_to_millis(number: &str, unit_millis: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    let of = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);
+    let of = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit_millis);
     let scale = 10_u64.checked_pow(fraction.len().try_into().ok()?)?;
     let part = of(fraction).filter(|part| part.is_multiple_of(scale))?;
     of(whole)?.checked_add(part / scale)

@@ -22,8 +22,8 @@ impl fmt::Display for Violation {
 }
 
 fn serialize_as_millis<S: serde::Serializer>(
-    at: &Duration,
+    duration: &Duration,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u128(at.as_millis())
+    serializer.serialize_u128(duration.as_millis())
 }

@@ -162,18 +162,18 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
     matches_spec && decisions.decision_for(&view).settled
 }
 
-fn is_healthy_voter(member: &MemberState, seen: &OrdinalObjects) -> bool {
+fn is_healthy_voter(member: &MemberState, objects: &OrdinalObjects) -> bool {
     *member == MemberState { role: Role::Voter, published: Published::All, data: Data::Here }
-        && (seen.pod, seen.template) == (Pod::Running, Template::Good)
-        && (seen.claim, seen.file) == (Claim::Bound, File::Started)
-        && seen.record.member_ref == RecordedMember::Present
-        && !seen.record.learner
+        && (objects.pod, objects.template) == (Pod::Running, Template::Good)
+        && (objects.claim, objects.file) == (Claim::Bound, File::Started)
+        && objects.record.member_ref == RecordedMember::Present
+        && !objects.record.learner
 }
 
-fn is_ordinal_unused(member: &MemberState, seen: &OrdinalObjects) -> bool {
+fn is_ordinal_unused(member: &MemberState, objects: &OrdinalObjects) -> bool {
     member.role == Role::None
-        && (seen.pod, seen.claim, seen.file) == (Pod::None, Claim::None, File::None)
-        && seen.record.member_ref == RecordedMember::Nobody
+        && (objects.pod, objects.claim, objects.file) == (Pod::None, Claim::None, File::None)
+        && objects.record.member_ref == RecordedMember::Nobody
 }
 
 fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {

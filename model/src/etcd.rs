@@ -248,12 +248,12 @@ impl MemberState {
     }
 }
 
-fn mark_status_and_config_stale(seen: &mut OrdinalObjects) {
-    if seen.record.member_ref == RecordedMember::Present {
-        seen.record.member_ref = RecordedMember::Earlier;
-        seen.record.volume = Volume::None;
+fn mark_status_and_config_stale(objects: &mut OrdinalObjects) {
+    if objects.record.member_ref == RecordedMember::Present {
+        objects.record.member_ref = RecordedMember::Earlier;
+        objects.record.volume = Volume::None;
     }
-    if seen.file != File::None {
-        seen.file = File::Earlier;
+    if objects.file != File::None {
+        objects.file = File::Earlier;
     }
 }

@@ -128,9 +128,9 @@ impl World {
         world
     }
 
-    /// Models a spec edit that breaks the pod template so that no member starts, or repairs it if `bad` is false.
-    pub fn set_template_broken(&self, bad: bool) -> Option<Self> {
-        self.step_if(self.kube.bad != bad, |world| world.kube.bad = bad)
+    /// Models a spec edit that breaks the pod template so that no member starts, or repairs it if `is_broken` is false.
+    pub fn set_template_broken(&self, is_broken: bool) -> Option<Self> {
+        self.step_if(self.kube.bad != is_broken, |world| world.kube.bad = is_broken)
     }
 
     /// Stores the StatefulSet `set`. Its pod template is marked outdated if the operator's cache missed a template

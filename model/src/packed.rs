@@ -152,14 +152,14 @@ fn unpack_member(reader: &mut BitReader) -> MemberState {
     }
 }
 
-pub(crate) fn pack_ordinal_objects(writer: &mut BitWriter, seen: &OrdinalObjects) {
-    writer.write_bits(seen.pod.number(), 3);
-    writer.write_bits(seen.template.number(), 2);
-    writer.write_bits(seen.claim.number(), 2);
-    writer.write_bits(seen.record.member_ref.number(), 2);
-    writer.write_bits(u64::from(seen.record.learner), 1);
-    writer.write_bits(seen.record.volume.number(), 2);
-    writer.write_bits(seen.file.number(), 3);
+pub(crate) fn pack_ordinal_objects(writer: &mut BitWriter, objects: &OrdinalObjects) {
+    writer.write_bits(objects.pod.number(), 3);
+    writer.write_bits(objects.template.number(), 2);
+    writer.write_bits(objects.claim.number(), 2);
+    writer.write_bits(objects.record.member_ref.number(), 2);
+    writer.write_bits(u64::from(objects.record.learner), 1);
+    writer.write_bits(objects.record.volume.number(), 2);
+    writer.write_bits(objects.file.number(), 3);
 }
 
 fn unpack_ordinal_objects(reader: &mut BitReader) -> OrdinalObjects {

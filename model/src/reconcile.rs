@@ -68,15 +68,15 @@ pub fn run_reconcile_pass(
 
 fn apply_decision(
     world: &World,
-    end: ReconcileOutcome,
+    outcome: ReconcileOutcome,
     decision: &PlannerDecision,
-    limit: usize,
+    learner_limit: usize,
 ) -> Result<World, BrokenRule> {
     if let Some(finding) = &decision.finding {
         return Err(BrokenRule::Audit(finding.clone()));
     }
     let mut after = *world;
-    if end == ReconcileOutcome::WritesRejected {
+    if outcome == ReconcileOutcome::WritesRejected {
         write_status(world, &mut after, decision);
         return Ok(after);
     }
@@ -86,29 +86,29 @@ fn apply_decision(
     }
     write_config_and_stateful_set(&mut after, decision);
     safety::check_replicas_and_bootstrap(world, &after)?;
-    if end == ReconcileOutcome::CrashAfterApply {
+    if outcome == ReconcileOutcome::CrashAfterApply {
         return Ok(after);
     }
     if let Some(act) = decision.act.filter(|act| preconditions_hold(world, *act)) {
-        safety::check_action(world, act, limit)?;
-        match (end, membership_change_of(Some(act))) {
+        safety::check_action(world, act, learner_limit)?;
+        match (outcome, membership_change_of(Some(act))) {
             (ReconcileOutcome::Late, Some(change)) => after.pending = Some(change),
-            _ => execute_action(&mut after, act, limit),
+            _ => execute_action(&mut after, act, learner_limit),
         }
     }
-    if end != ReconcileOutcome::CrashBeforeStatus {
+    if outcome != ReconcileOutcome::CrashBeforeStatus {
         write_status(world, &mut after, decision);
     }
     Ok(after)
 }
 
-/// Models the bootstrap: creates the data of the first `members` voters, and records the cluster ID. Does nothing if an
+/// Models the bootstrap: creates the data of the first `member_count` voters, and records the cluster ID. Does nothing if an
 /// ID is already recorded, like the real operator. This is a single step, because no member runs yet to interfere.
-fn bootstrap_from_seeded_volumes(world: &mut World, members: u8) {
+fn bootstrap_from_seeded_volumes(world: &mut World, member_count: u8) {
     if world.kube.has_id {
         return;
     }
-    for slot in 0..usize::from(members) {
+    for slot in 0..usize::from(member_count) {
         world.members[slot] =
             MemberState { role: Role::Voter, published: Published::Name, data: Data::Here };
         let seen = &mut world.kube.slots[slot];
@@ -149,11 +149,11 @@ fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) 
     }
 }
 
-/// Whether the checks made just before `act` still pass. Before removing a member, the operator rereads the spec, pod
+/// Whether the checks made just before `action` still pass. Before removing a member, the operator rereads the spec, pod
 /// or PVC to confirm the reason. For a restart, the API server deletes the pod only if it matches the cached copy.
-fn preconditions_hold(world: &World, act: ModelAction) -> bool {
+fn preconditions_hold(world: &World, action: ModelAction) -> bool {
     let cached = world.cached_kube_state();
-    match act {
+    match action {
         ModelAction::Remove(_, RemovalReason::ScaleDown) => cached.size == world.kube.size,
         ModelAction::Remove(slot, RemovalReason::DataLost(_)) => {
             let slot = usize::from(slot);
@@ -168,8 +168,8 @@ fn preconditions_hold(world: &World, act: ModelAction) -> bool {
     }
 }
 
-fn membership_change_of(act: Option<ModelAction>) -> Option<MembershipChange> {
-    match act? {
+fn membership_change_of(action: Option<ModelAction>) -> Option<MembershipChange> {
+    match action? {
         ModelAction::Add(slot) => Some(MembershipChange::Add(slot)),
         ModelAction::Promote(slot) => Some(MembershipChange::Promote(slot)),
         ModelAction::Remove(slot, _) => Some(MembershipChange::Remove(slot)),
@@ -177,14 +177,14 @@ fn membership_change_of(act: Option<ModelAction>) -> Option<MembershipChange> {
     }
 }
 
-fn execute_action(world: &mut World, act: ModelAction, limit: usize) {
-    if let Some(change) = membership_change_of(Some(act)) {
-        if world.accepts_membership_change(change, limit) {
+fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) {
+    if let Some(change) = membership_change_of(Some(action)) {
+        if world.accepts_membership_change(change, learner_limit) {
             world.commit_membership_change(change);
         }
         return;
     }
-    match act {
+    match action {
         ModelAction::MoveLeader(slot) => {
             if world.has_leader() && world.is_running(usize::from(slot)) {
                 world.leader = Some(slot);

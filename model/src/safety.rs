@@ -101,10 +101,10 @@ pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(),
 /// Checks the planner's action against the cluster's actual state, which may differ from what the operator saw.
 pub fn check_action(
     world: &World,
-    act: ModelAction,
+    action: ModelAction,
     learner_limit: usize,
 ) -> Result<(), BrokenRule> {
-    match act {
+    match action {
         ModelAction::Add(_) => check_addition(world, learner_limit),
         ModelAction::Promote(slot) => check_promotion(world, slot),
         ModelAction::Remove(slot, why) => check_removal(world, slot, why),
@@ -150,7 +150,7 @@ fn check_promotion(world: &World, slot: u8) -> Result<(), BrokenRule> {
     Ok(())
 }
 
-fn check_removal(world: &World, slot: u8, why: RemovalReason) -> Result<(), BrokenRule> {
+fn check_removal(world: &World, slot: u8, reason: RemovalReason) -> Result<(), BrokenRule> {
     let at = usize::from(slot);
     if world.members[at].role != Role::Voter {
         return Ok(());
@@ -161,7 +161,7 @@ fn check_removal(world: &World, slot: u8, why: RemovalReason) -> Result<(), Brok
     let is_spare = voters > usize::from(world.kube.size) && runs_on_deleted_pvc(world, at);
     let is_kept = world.kube.slots[at].claim == Claim::Bound || runs_on_deleted_pvc(world, at);
     let has_data = world.members[at].data == Data::Here && is_kept && !is_spare;
-    match why {
+    match reason {
         RemovalReason::DataLost(_) if has_data => Err(BrokenRule::RemovedWithData(slot)),
         RemovalReason::DataLost(_) => Ok(()),
         RemovalReason::ScaleDown if voters > usize::from(world.kube.size) => Ok(()),
@@ -173,13 +173,13 @@ fn check_removal(world: &World, slot: u8, why: RemovalReason) -> Result<(), Brok
 }
 
 /// Whether the voter is running on a deleted PVC, so that its data is lost when its pod stops.
-fn runs_on_deleted_pvc(world: &World, at: usize) -> bool {
-    let member = world.members[at];
+fn runs_on_deleted_pvc(world: &World, slot: usize) -> bool {
+    let member = world.members[slot];
     let has_data = member.role == Role::Voter && member.data == Data::Here;
-    has_data && world.kube.slots[at].claim == Claim::Going && world.is_running(at)
+    has_data && world.kube.slots[slot].claim == Claim::Going && world.is_running(slot)
 }
 
-fn check_restart(world: &World, slot: u8, why: RestartReason) -> Result<(), BrokenRule> {
+fn check_restart(world: &World, slot: u8, reason: RestartReason) -> Result<(), BrokenRule> {
     let at = usize::from(slot);
     if world.cache.is_none() && runs_on_deleted_pvc(world, at) {
         return Err(BrokenRule::MembersVolume(slot));
@@ -192,15 +192,15 @@ fn check_restart(world: &World, slot: u8, why: RestartReason) -> Result<(), Brok
     if world.running_voter_count() < world.voters().count() {
         return Err(BrokenRule::RestartBesideSick(slot));
     }
-    if why.can_be_postponed() && world.learner_count() > 0 {
+    if reason.can_be_postponed() && world.learner_count() > 0 {
         return Err(BrokenRule::RestartBesideLearner(slot));
     }
     Ok(())
 }
 
-fn check_quorum_kept(world: &World, live: usize, voters: usize) -> Result<(), BrokenRule> {
-    if world.has_quorum() && live < quorum(voters) {
-        return Err(BrokenRule::Quorum { live, voters });
+fn check_quorum_kept(world: &World, running_voters: usize, voters: usize) -> Result<(), BrokenRule> {
+    if world.has_quorum() && running_voters < quorum(voters) {
+        return Err(BrokenRule::Quorum { live: running_voters, voters });
     }
     Ok(())
 }

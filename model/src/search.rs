@@ -64,16 +64,16 @@ struct VisitedStates {
 }
 
 impl VisitedStates {
-    fn insert_if_new(&mut self, fingerprint: u64, from: u32) -> Option<u32> {
+    fn insert_if_new(&mut self, fingerprint: u64, parent_id: u32) -> Option<u32> {
         self.prints.insert(fingerprint).then(|| {
             self.in_order.push(fingerprint);
-            self.from.push(from);
+            self.from.push(parent_id);
             to_state_id(self.in_order.len() - 1)
         })
     }
 
-    fn path_to(&self, to: u32) -> Vec<u64> {
-        let mut at = to_vec_index(to);
+    fn path_to(&self, state_id: u32) -> Vec<u64> {
+        let mut at = to_vec_index(state_id);
         let mut path = vec![self.in_order[at]];
         while self.from[at] != to_state_id(at) {
             at = to_vec_index(self.from[at]);
@@ -84,8 +84,8 @@ impl VisitedStates {
     }
 }
 
-fn to_state_id(at: usize) -> u32 {
-    u32::try_from(at).unwrap_or(u32::MAX)
+fn to_state_id(index: usize) -> u32 {
+    u32::try_from(index).unwrap_or(u32::MAX)
 }
 
 fn to_vec_index(index: u32) -> usize {
@@ -186,16 +186,16 @@ impl StateSpaceSearch<'_> {
         self.progress.pictures = self.decisions.planner_call_count();
     }
 
-    /// Checks that `world` converges to the spec once faults stop, and queues its unvisited successors in `layer`.
+    /// Checks that `world` converges to the spec once faults stop, and queues its unvisited successors in `next_layer`.
     fn visit_state(
         &mut self,
-        state: u32,
+        state_id: u32,
         world: &World,
-        layer: &mut Vec<(u32, PackedWorld)>,
+        next_layer: &mut Vec<(u32, PackedWorld)>,
     ) -> Option<ViolationWithoutTrace> {
         if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
             let ConvergenceFailure { taken, broken } = failure;
-            return Some(ViolationWithoutTrace { state, taken, is_fault_free: true, broken });
+            return Some(ViolationWithoutTrace { state: state_id, taken, is_fault_free: true, broken });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;
@@ -207,18 +207,18 @@ impl StateSpaceSearch<'_> {
             Ok(next) => {
                 *steps += 1;
                 let packed = PackedWorld::new(&next);
-                if let Some(state) = known.insert_if_new(packed.fingerprint(), state) {
-                    layer.push((state, packed));
+                if let Some(state_id) = known.insert_if_new(packed.fingerprint(), state_id) {
+                    next_layer.push((state_id, packed));
                 }
             }
         });
         let (step, broken) = found?;
         let taken = vec![(step, *world)];
-        Some(ViolationWithoutTrace { state, taken, is_fault_free: false, broken })
+        Some(ViolationWithoutTrace { state: state_id, taken, is_fault_free: false, broken })
     }
 
-    fn build_trace(&mut self, found: ViolationWithoutTrace) -> TracedViolation {
-        let path = self.known.path_to(found.state);
+    fn build_trace(&mut self, violation: ViolationWithoutTrace) -> TracedViolation {
+        let path = self.known.path_to(violation.state);
         let mut world = self
             .initial_states()
             .find(|world| PackedWorld::new(world).fingerprint() == path[0])
@@ -238,14 +238,14 @@ impl StateSpaceSearch<'_> {
             trace.push((step.describe(&world, &self.decisions), next.to_string()));
             world = next;
         }
-        if found.is_fault_free {
+        if violation.is_fault_free {
             trace.push(("no more faults or edits occur from here on".to_owned(), String::new()));
         }
-        for (at, (step, before)) in found.taken.iter().enumerate() {
+        for (at, (step, before)) in violation.taken.iter().enumerate() {
             let description = step.describe(before, &self.decisions);
-            let after = found.taken.get(at + 1).map(|(_, world)| world.to_string());
+            let after = violation.taken.get(at + 1).map(|(_, world)| world.to_string());
             trace.push((description, after.unwrap_or_default()));
         }
-        TracedViolation { broken: found.broken, trace }
+        TracedViolation { broken: violation.broken, trace }
     }
 }

@@ -38,10 +38,10 @@ pub enum Step {
 /// The state after a step, or the rule that the step breaks.
 pub type StepResult = Result<World, BrokenRule>;
 
-/// Calls `visit` with each transition possible from `world` and its result. `largest` is the maximum cluster size.
+/// Calls `visit` with each transition possible from `world` and its result. `max_cluster_size` is the maximum cluster size.
 pub fn for_each_step(
     world: &World,
-    largest: u8,
+    max_cluster_size: u8,
     decisions: &mut DecisionCache<'_>,
     visit: &mut dyn FnMut(Step, StepResult),
 ) {
@@ -61,7 +61,7 @@ pub fn for_each_step(
         visit(Step::Thaw, Ok(next));
     }
     if world.left.edits > 0 {
-        visit_edits(world, largest, visit);
+        visit_edits(world, max_cluster_size, visit);
     }
     if world.left.faults > 0 {
         visit_faults(world, visit);
@@ -99,14 +99,14 @@ pub fn commit_pending_change(world: &World, change: MembershipChange) -> World {
     next
 }
 
-fn visit_edits(world: &World, largest: u8, visit: &mut dyn FnMut(Step, StepResult)) {
+fn visit_edits(world: &World, max_cluster_size: u8, visit: &mut dyn FnMut(Step, StepResult)) {
     let left = RemainingBudget { edits: world.left.edits - 1, ..world.left };
     let mut edit = |step, next: Option<World>| {
         if let Some(next) = next {
             visit(step, Ok(World { left, ..next }));
         }
     };
-    for size in 0..=largest {
+    for size in 0..=max_cluster_size {
         edit(Step::Resize(size), world.resize(size));
     }
     edit(Step::Edit, Some(world.edit_template()));

@@ -174,9 +174,9 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn ca_certificate(&self, signer: SigningCa, of_peers: bool) -> String {
+    fn ca_certificate(&self, signer: SigningCa, is_peer_ca: bool) -> String {
         let ClusterCas { clients, peers } = &self.cluster_certificates(signer).0;
-        let both = if of_peers { peers } else { clients };
+        let both = if is_peer_ca { peers } else { clients };
         match signer {
             SigningCa::Cluster(_) => both.current.certificate.clone(),
             SigningCa::Next(_) => both.next.certificate.clone(),
@@ -195,8 +195,8 @@ impl<'a> CertificateFixtures<'a> {
         set: &CertificateSigners,
         is_propagated: bool,
     ) -> ActiveCertificates {
-        let list = |signers: &[SigningCa], of_peers| {
-            signers.iter().map(|it| self.ca_certificate(*it, of_peers)).collect()
+        let list = |signers: &[SigningCa], is_peer_ca| {
+            signers.iter().map(|it| self.ca_certificate(*it, is_peer_ca)).collect()
         };
         let ago = if is_propagated { PROPAGATION_DELAY } else { SignedDuration::ZERO };
         ActiveCertificates {
@@ -214,38 +214,38 @@ impl<'a> CertificateFixtures<'a> {
         }
     }
 
-    fn find_signer(&mut self, pair: &CertKeyPair, of_peers: bool) -> SigningCa {
+    fn find_signer(&mut self, pair: &CertKeyPair, is_peer_ca: bool) -> SigningCa {
         if let Some(known) = self.signed.get(&pair.certificate) {
             return *known;
         }
-        let is_signer = |it: &SigningCa| pair.is_signed_by(&self.ca_certificate(*it, of_peers));
+        let is_signer = |it: &SigningCa| pair.is_signed_by(&self.ca_certificate(*it, is_peer_ca));
         let found = self.all_signers().find(is_signer).expect("a known CA signed the certificate");
         self.signed.insert(pair.certificate.clone(), found);
         found
     }
 
-    fn signer_set_of(&mut self, real: &ActiveCertificates) -> CertificateSigners {
-        let mut signer = |pair, of_peers| self.find_signer(pair, of_peers);
+    fn signer_set_of(&mut self, active: &ActiveCertificates) -> CertificateSigners {
+        let mut signer = |pair, is_peer_ca| self.find_signer(pair, is_peer_ca);
         let (server, operator, user) =
-            (signer(&real.server, false), signer(&real.operator, false), signer(&real.user, false));
-        let (peer, peer_client) = (signer(&real.peer, true), signer(&real.peer_client, true));
-        let list = |certificates: &[String], of_peers| {
+            (signer(&active.server, false), signer(&active.operator, false), signer(&active.user, false));
+        let (peer, peer_client) = (signer(&active.peer, true), signer(&active.peer_client, true));
+        let list = |certificates: &[String], is_peer_ca| {
             let signers = certificates.iter().map(|certificate| {
                 let mut all = self.all_signers();
-                let found = all.find(|it| self.ca_certificate(*it, of_peers) == *certificate);
+                let found = all.find(|it| self.ca_certificate(*it, is_peer_ca) == *certificate);
                 found.expect("the bundle contains only known CAs")
             });
             signers.collect()
         };
         CertificateSigners {
             server,
-            authorities: list(&real.authorities, false),
+            authorities: list(&active.authorities, false),
             operator,
             user,
-            accepted: list(&real.accepted, false),
+            accepted: list(&active.accepted, false),
             peer,
             peer_client,
-            peers_accepted: list(&real.peers_accepted, true),
+            peers_accepted: list(&active.peers_accepted, true),
         }
     }
 
@@ -278,11 +278,11 @@ impl<'a> CertificateFixtures<'a> {
         next
     }
 
-    /// Whether the server and peer certificates in the set `shown` are signed by CAs that the set `next` trusts. Skips
+    /// Whether the server and peer certificates in the set `presented` are signed by CAs that the set `verifier` trusts. Skips
     /// the peer client certificate, which the operator cannot observe, and which rotates with the other two.
-    fn is_trusted_by(&self, shown: SignerSetId, next: SignerSetId) -> bool {
-        let (shown, next) = (&self.sets[shown], &self.sets[next]);
-        next.authorities.contains(&shown.server) && next.peers_accepted.contains(&shown.peer)
+    fn is_trusted_by(&self, presented: SignerSetId, verifier: SignerSetId) -> bool {
+        let (presented, verifier) = (&self.sets[presented], &self.sets[verifier]);
+        verifier.authorities.contains(&presented.server) && verifier.peers_accepted.contains(&presented.peer)
     }
 
     fn have_same_ca_bundles(&self, one: SignerSetId, other: SignerSetId) -> bool {
@@ -327,7 +327,7 @@ impl TrustState {
         self
     }
 
-    fn successors(&self, certs: &mut CertificateFixtures<'_>, changes: u8) -> Vec<(String, Self)> {
+    fn successors(&self, certs: &mut CertificateFixtures<'_>, max_ca_changes: u8) -> Vec<(String, Self)> {
         let reconciled = self.reconcile_certificates(certs);
         let mut steps = vec![("the operator reconciles the certificates".to_owned(), reconciled)];
         let mut step = |what: String, change: &dyn Fn(&mut Self)| {
@@ -351,10 +351,10 @@ impl TrustState {
             let what = format!("{who} receives the updated certificate files");
             step(what, &|it| it.files[holder] = it.now);
         }
-        if self.signers < changes {
+        if self.signers < max_ca_changes {
             step("the user deletes the CA Secret".to_owned(), &|it| it.signers += 1);
         }
-        for company in 0..=changes {
+        for company in 0..=max_ca_changes {
             if self.company.is_none_or(|now| now < company) {
                 let what = format!("the user supplies a certificate from external CA {company}");
                 step(what, &|it| it.company = Some(company));
@@ -389,10 +389,10 @@ impl TrustState {
 }
 
 /// Checks that certificate rotation never causes a rejected TLS connection. `rule` computes each rotation step. The
-/// search covers every order of events in which the user replaces the CAs at most `changes` times.
+/// search covers every order of events in which the user replaces the CAs at most `max_ca_changes` times.
 #[must_use]
-pub fn check_certificate_rotation(rule: RotationRule<'_>, changes: u8) -> CertRotationReport {
-    let mut certs = CertificateFixtures::new(rule, changes);
+pub fn check_certificate_rotation(rule: RotationRule<'_>, max_ca_changes: u8) -> CertRotationReport {
+    let mut certs = CertificateFixtures::new(rule, max_ca_changes);
     let first = TrustState::new(&mut certs);
     let mut known = BTreeSet::from([first]);
     // Each state with the index of its parent and the step that led to it.
@@ -403,7 +403,7 @@ pub fn check_certificate_rotation(rule: RotationRule<'_>, changes: u8) -> CertRo
             let refused = Some((refused, steps_leading_to(&all, next)));
             return CertRotationReport { worlds: all.len(), refused };
         }
-        for (what, after) in world.successors(&mut certs, changes) {
+        for (what, after) in world.successors(&mut certs, max_ca_changes) {
             if known.insert(after) {
                 all.push((after, next, what));
             }
@@ -413,11 +413,11 @@ pub fn check_certificate_rotation(rule: RotationRule<'_>, changes: u8) -> CertRo
     CertRotationReport { worlds: all.len(), refused: None }
 }
 
-fn steps_leading_to(all: &[(TrustState, usize, String)], mut to: usize) -> Vec<String> {
+fn steps_leading_to(visited: &[(TrustState, usize, String)], mut state_index: usize) -> Vec<String> {
     let mut steps = Vec::new();
-    while to != 0 {
-        steps.push(all[to].2.clone());
-        to = all[to].1;
+    while state_index != 0 {
+        steps.push(visited[state_index].2.clone());
+        state_index = visited[state_index].1;
     }
     steps.reverse();
     steps

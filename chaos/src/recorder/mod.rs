@@ -60,10 +60,10 @@ impl CallRecorder {
         Self { adapter, ..self }
     }
 
-    fn cluster_objects(&self, namespace: &str, object: &str) -> Option<ClusterObjects> {
+    fn cluster_objects(&self, namespace: &str, owned_object_name: &str) -> Option<ClusterObjects> {
         self.world.with_api_server_state(|api| match &self.adapter {
             Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
-            None => ClusterObjects::for_cluster_owning(api, namespace, object),
+            None => ClusterObjects::for_cluster_owning(api, namespace, owned_object_name),
         })
     }
 
@@ -73,11 +73,11 @@ impl CallRecorder {
         std::mem::take(&mut self.state.lock().done)
     }
 
-    fn record_request(&self, call: &OutgoingCall, sent: &Bytes) {
-        if call.name.starts_with("DELETE ") && is_dry_run(sent) {
+    fn record_request(&self, call: &OutgoingCall, request_body: &Bytes) {
+        if call.name.starts_with("DELETE ") && is_dry_run(request_body) {
             return;
         }
-        let detected = self.detect_destructive_call(call, sent);
+        let detected = self.detect_destructive_call(call, request_body);
         if let Some(record) = detected.or_else(|| self.detect_restricted_call(call)) {
             self.state.lock().pending.push((call.path.clone(), record));
         }
@@ -86,7 +86,7 @@ impl CallRecorder {
     fn detect_destructive_call(
         &self,
         call: &OutgoingCall,
-        sent: &Bytes,
+        request_body: &Bytes,
     ) -> Option<DestructiveCall> {
         let pods = self.pods.as_ref()?;
         let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
@@ -96,7 +96,7 @@ impl CallRecorder {
         }
         let (what, act, objects) = match call.to {
             CallDestination::Etcd if call.name == "MemberRemove" => {
-                let member = removed_member_id(sent)?;
+                let member = removed_member_id(request_body)?;
                 let objects = match self.adapter {
                     Some(_) => self.cluster_objects(NAMESPACE, "")?,
                     None => cluster_containing_member(&self.world, pods, NAMESPACE, member)?,
@@ -104,13 +104,13 @@ impl CallRecorder {
                 (format!("{member:x}"), CallEffect::RemovesMember(member), objects)
             }
             CallDestination::Etcd => return None,
-            CallDestination::Kubernetes if forces_new_cluster(call, sent) => {
+            CallDestination::Kubernetes if forces_new_cluster(call, request_body) => {
                 let (namespace, name) = CallTarget::from_call(call)
                     .map_or((NAMESPACE, ""), |it| (it.namespace, it.name));
                 (name.to_owned(), CallEffect::BeginsAnew, self.cluster_objects(namespace, name)?)
             }
             CallDestination::Kubernetes => {
-                let (claims, objects) = self.volumes_deleted_by(&call.name, &targets, sent)?;
+                let (claims, objects) = self.volumes_deleted_by(&call.name, &targets, request_body)?;
                 let names: Vec<&str> = targets.iter().map(|target| target.name).collect();
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
@@ -118,8 +118,8 @@ impl CallRecorder {
         Some(self.new_record(format!("{} {what}", call.name), act, objects.data_placement(pods)))
     }
 
-    fn new_record(&self, call: String, act: CallEffect, before: DataPlacement) -> DestructiveCall {
-        DestructiveCall { at: self.world.clock().elapsed(), call, act, before }
+    fn new_record(&self, call: String, effect: CallEffect, placement_before: DataPlacement) -> DestructiveCall {
+        DestructiveCall { at: self.world.clock().elapsed(), call, act: effect, before: placement_before }
     }
 
     fn detect_restricted_call(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
@@ -147,14 +147,14 @@ impl CallRecorder {
 
     fn volumes_deleted_by(
         &self,
-        call: &str,
+        call_name: &str,
         targets: &[CallTarget<'_>],
-        sent: &Bytes,
+        request_body: &Bytes,
     ) -> Option<(BTreeSet<String>, ClusterObjects)> {
         let target = targets.first()?;
         let around = || targets.iter().find_map(|it| self.cluster_objects(it.namespace, it.name));
         let is_meant = |object: &Value| targets.iter().any(|it| it.name == object_name(object));
-        let (claims, objects) = match call {
+        let (claims, objects) = match call_name {
             "DELETE persistentvolumeclaims" => {
                 let objects = around()?;
                 // Skip PVCs that are already terminating: another client or an earlier call deleted them.
@@ -169,7 +169,7 @@ impl CallRecorder {
             | "PATCH statefulsets/scale"
             | "PUT statefulsets"
             | "PUT statefulsets/scale" => {
-                let body: Value = serde_json::from_slice(sent).ok()?;
+                let body: Value = serde_json::from_slice(request_body).ok()?;
                 let replicas = requested_replicas(&body)?;
                 let set = self.world.with_api_server_state(|api| {
                     api.get(&STATEFUL_SETS, target.namespace, target.name)
@@ -185,7 +185,7 @@ impl CallRecorder {
                 (objects.claims_lost_with_pods(goes, all), objects)
             }
             // Some operators have one object per member, which owns that member's PVC.
-            _ if call.starts_with("DELETE ") && self.adapter.is_some() => {
+            _ if call_name.starts_with("DELETE ") && self.adapter.is_some() => {
                 let objects = around()?;
                 let owners: Vec<_> = self.world.with_api_server_state(|api| {
                     targets.iter().filter_map(|it| it.get_object(api)).collect()
@@ -218,18 +218,18 @@ impl ClusterObjects {
     }
 }
 
-fn requested_replicas(sent: &Value) -> Option<u64> {
-    let Some(operations) = sent.as_array() else { return sent["spec"]["replicas"].as_u64() };
+fn requested_replicas(request_body: &Value) -> Option<u64> {
+    let Some(operations) = request_body.as_array() else { return request_body["spec"]["replicas"].as_u64() };
     let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
     writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }
 
 /// Whether a deletion is a dry run. Clients send the delete options in the body.
-fn is_dry_run(sent: &Bytes) -> bool {
-    serde_json::from_slice::<Value>(sent).is_ok_and(|options| options["dryRun"][0] == "All")
+fn is_dry_run(request_body: &Bytes) -> bool {
+    serde_json::from_slice::<Value>(request_body).is_ok_and(|options| options["dryRun"][0] == "All")
 }
 
-fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
+fn forces_new_cluster(call: &OutgoingCall, request_body: &Bytes) -> bool {
     const FORCE_NEW_CLUSTER_PATTERNS: [&str; 6] = [
         "--force-new-cluster ",
         "force-new-cluster: true",
@@ -241,8 +241,8 @@ fn forces_new_cluster(call: &OutgoingCall, sent: &Bytes) -> bool {
     let configures =
         [" configmaps", " pods", " statefulsets"].iter().any(|it| call.name.ends_with(it));
     configures
-        && str::from_utf8(sent)
-            .is_ok_and(|sent| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| sent.contains(it)))
+        && str::from_utf8(request_body)
+            .is_ok_and(|request_body| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| request_body.contains(it)))
 }
 
 /// Whether Kubernetes garbage-collects the PVC `claim` as soon as `owner` is deleted. False if `owner` has a finalizer,
@@ -258,8 +258,8 @@ fn pod_ordinal(pod: &Value) -> Option<u64> {
 }
 
 /// Decodes `MemberRemoveRequest.ID`: field 1, a varint, after the five-byte gRPC frame header.
-fn removed_member_id(sent: &Bytes) -> Option<u64> {
-    let (tag, number) = sent.get(5..)?.split_first()?;
+fn removed_member_id(request_body: &Bytes) -> Option<u64> {
+    let (tag, number) = request_body.get(5..)?.split_first()?;
     let bytes = number.iter().take(10).zip(0..);
     let id = bytes.fold(0, |id, (byte, at)| id | u64::from(byte & 0x7f) << (7 * at));
     (*tag == 0x08).then_some(id)
@@ -324,8 +324,8 @@ mod tests {
 
     #[test]
     fn decodes_removed_member_id() {
-        let sent = Bytes::from_static(&[0, 0, 0, 0, 3, 0x08, 0xac, 0x02]);
-        assert_eq!(removed_member_id(&sent), Some(300));
+        let request_body = Bytes::from_static(&[0, 0, 0, 0, 3, 0x08, 0xac, 0x02]);
+        assert_eq!(removed_member_id(&request_body), Some(300));
         assert_eq!(removed_member_id(&Bytes::from_static(&[0, 0, 0, 0, 0])), None);
     }
 

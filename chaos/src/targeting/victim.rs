@@ -82,11 +82,11 @@ impl FaultTarget {
     }
 
     /// Returns the members that this target can select, best match first. For a target that can fall back to [any
-    /// member](Self::accepts_any_member), the random number `choice` breaks ties between equally good matches.
+    /// member](Self::accepts_any_member), the random number `tie_breaker` breaks ties between equally good matches.
     #[must_use]
-    pub fn ranked_victims(self, observed: &Observation, choice: u64) -> Vec<FaultVictim> {
+    pub fn ranked_victims(self, observed: &Observation, tie_breaker: u64) -> Vec<FaultVictim> {
         let rotated = |mut victims: Vec<FaultVictim>| {
-            let first = choice.checked_rem(victims.len() as u64).unwrap_or(0);
+            let first = tie_breaker.checked_rem(victims.len() as u64).unwrap_or(0);
             victims.rotate_left(first as usize);
             victims
         };
@@ -142,22 +142,22 @@ impl FaultTarget {
         }
     }
 
-    /// Picks two members for a network fault between them. `self` selects the returned member, and `other` its `peer`.
+    /// Picks two members for a network fault between them. `self` selects the returned member, and `peer_target` its `peer`.
     #[must_use]
-    pub fn find_victim_pair(self, other: Self, observed: &Observation) -> Option<FaultVictim> {
-        self.choose_victim_pair(other, observed, 0)
+    pub fn find_victim_pair(self, peer_target: Self, observed: &Observation) -> Option<FaultVictim> {
+        self.choose_victim_pair(peer_target, observed, 0)
     }
 
-    /// Like [`Self::find_victim_pair`], but uses the random number `choice` to pick among members that match equally well.
+    /// Like [`Self::find_victim_pair`], but uses the random number `tie_breaker` to pick among members that match equally well.
     #[must_use]
     pub fn choose_victim_pair(
         self,
-        other: Self,
+        peer_target: Self,
         observed: &Observation,
-        choice: u64,
+        tie_breaker: u64,
     ) -> Option<FaultVictim> {
-        self.ranked_victims(observed, choice).into_iter().find_map(|one| {
-            let mut peers = other.ranked_victims(observed, choice.rotate_right(32)).into_iter();
+        self.ranked_victims(observed, tie_breaker).into_iter().find_map(|one| {
+            let mut peers = peer_target.ranked_victims(observed, tie_breaker.rotate_right(32)).into_iter();
             let peer = peers.find(|it| it.pod != one.pod)?;
             Some(FaultVictim { peer: Some(Box::new(peer)), ..one })
         })

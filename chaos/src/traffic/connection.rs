@@ -59,6 +59,6 @@ impl Connection {
     }
 }
 
-fn timeout_error(what: &str) -> Error {
-    Error::EndpointError(format!("{what} within {} s", REQUEST_TIMEOUT.as_secs()))
+fn timeout_error(failure_text: &str) -> Error {
+    Error::EndpointError(format!("{failure_text} within {} s", REQUEST_TIMEOUT.as_secs()))
 }

@@ -155,9 +155,9 @@ async fn compare_and_swap(
     })
 }
 
-fn ok_response(header: Option<&ResponseHeader>, found: Option<&KeyValue>) -> Response {
+fn ok_response(header: Option<&ResponseHeader>, returned_pair: Option<&KeyValue>) -> Response {
     let Some(header) = header else { return Response::Unknown };
-    Response::Ok { revision: header.revision(), found: found.map(value_as_string) }
+    Response::Ok { revision: header.revision(), found: returned_pair.map(value_as_string) }
 }
 
 pub(super) fn value_as_string(pair: &KeyValue) -> String {

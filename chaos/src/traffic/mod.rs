@@ -173,18 +173,18 @@ impl Traffic {
 
 /// Returns the prefix of all keys that test clients use. Each value of [`TrafficRates::history`] gets its own.
 #[must_use]
-pub fn key_prefix(history: u32) -> String {
-    match history {
+pub fn key_prefix(history_id: u32) -> String {
+    match history_id {
         0 => "k".to_owned(),
         number => format!("h{number}/k"),
     }
 }
 
-/// Splits `rate` operations per period `per` evenly among `clients` clients. Returns the time between two operations of
-/// client number `index`, or `None` if that client's share is zero.
-fn operation_interval(rate: u32, per: Duration, clients: u32, index: u32) -> Option<Duration> {
-    let share = rate / clients + u32::from(index < rate % clients);
-    (share > 0).then(|| per / share)
+/// Splits `total_operations` operations per period `period` evenly among `client_count` clients. Returns the time between two operations of
+/// client number `client_index`, or `None` if that client's share is zero.
+fn operation_interval(total_operations: u32, period: Duration, client_count: u32, client_index: u32) -> Option<Duration> {
+    let share = total_operations / client_count + u32::from(client_index < total_operations % client_count);
+    (share > 0).then(|| period / share)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -232,18 +232,18 @@ impl TrafficClient {
         }
     }
 
-    /// Returns the key for this client's `turn`th write. Each client cycles through keys that only it writes.
-    fn key_to_write(&self, turn: u32) -> String {
+    /// Returns the key for this client's `operation_index`th write. Each client cycles through keys that only it writes.
+    fn key_to_write(&self, operation_index: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
-        self.key_name(self.index + self.clients * (turn % own))
+        self.key_name(self.index + self.clients * (operation_index % own))
     }
 
-    fn key_name(&self, key: u32) -> String {
-        format!("{}{key:05}", key_prefix(self.history_number))
+    fn key_name(&self, key_index: u32) -> String {
+        format!("{}{key_index:05}", key_prefix(self.history_number))
     }
 
-    async fn put(&self, connection: &mut Connection, turn: u32) {
-        let (key, value) = (self.key_to_write(turn), format!("w{}-{turn}", self.index));
+    async fn put(&self, connection: &mut Connection, operation_index: u32) {
+        let (key, value) = (self.key_to_write(operation_index), format!("w{}-{operation_index}", self.index));
         let began = self.clock.elapsed();
         let (sent_key, sent_value) = (key.clone(), value.clone());
         let request = async |client: &mut Client| client.put(sent_key, sent_value, None).await;
@@ -253,8 +253,8 @@ impl TrafficClient {
         self.history.lock().puts.push(RecordedPut { key, value, began, ended, acknowledged });
     }
 
-    async fn read(&self, connection: &mut Connection, turn: u32) {
-        let key = (u64::from(turn) * 7 + u64::from(self.index)) % u64::from(self.keys);
+    async fn read(&self, connection: &mut Connection, operation_index: u32) {
+        let key = (u64::from(operation_index) * 7 + u64::from(self.index)) % u64::from(self.keys);
         let key = self.key_name(key as u32);
         let began = self.clock.elapsed();
         let sent_key = key.clone();

@@ -76,12 +76,12 @@ impl WatchLoop {
         }
     }
 
-    async fn watch_until_disconnected(&self, next: &mut Option<i64>) -> Result<(), Error> {
+    async fn watch_until_disconnected(&self, next_revision: &mut Option<i64>) -> Result<(), Error> {
         let opened = with_idle_timeout(self.connector.open(0)).await?;
         let mut client = opened.map_err(Error::EndpointError)?;
-        let from = match *next {
+        let from = match *next_revision {
             Some(from) => from,
-            None => *next.insert(self.read_current_revision(&mut client).await? + 1),
+            None => *next_revision.insert(self.read_current_revision(&mut client).await? + 1),
         };
         let options = WatchOptions::new().with_from_key().with_start_revision(from);
         let mut stream = with_idle_timeout(client.watch([0u8], Some(options))).await??;
@@ -89,7 +89,7 @@ impl WatchLoop {
             let Some(response) = with_idle_timeout(stream.message()).await?? else { return Ok(()) };
             for event in response.events() {
                 let Some(written) = event.kv() else { continue };
-                *next = Some(written.mod_revision() + 1);
+                *next_revision = Some(written.mod_revision() + 1);
                 if event.event_type() == EventType::Put {
                     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
                     let value = (text(written.key()), text(written.value()));
@@ -98,7 +98,7 @@ impl WatchLoop {
             }
             if response.canceled() {
                 if response.compact_revision() > 0 {
-                    *next = None;
+                    *next_revision = None;
                 }
                 return Ok(());
             }

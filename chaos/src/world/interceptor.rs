@@ -111,8 +111,8 @@ impl OperatorInterceptor {
         number
     }
 
-    pub fn remove_rule(&self, number: u64) {
-        self.state.lock().rules.retain(|it| it.number != number);
+    pub fn remove_rule(&self, rule_id: u64) {
+        self.state.lock().rules.retain(|it| it.number != rule_id);
     }
 
     /// Pauses (`true`) or resumes (`false`) the operator's watches. Events held during a pause arrive on resume.
@@ -200,13 +200,13 @@ impl InterceptorState {
 
     /// Counts `call` towards its object's write rate, to detect an operator that writes in a hot loop. Lease writes are
     /// skipped, because Leases are renewed constantly. Creations are skipped, because their path names no object.
-    fn track_write_rate(&mut self, call: &OutgoingCall, at: Duration) {
+    fn track_write_rate(&mut self, call: &OutgoingCall, call_time: Duration) {
         let changes = call.to == CallDestination::Kubernetes
             && call.writes
             && !call.name.starts_with("POST ");
         if changes && !call.name.ends_with(" leases") {
             let object = call.path.split('?').next().unwrap_or_default();
-            self.forbidden_acts.extend(self.write_rates.record_write(object, at));
+            self.forbidden_acts.extend(self.write_rates.record_write(object, call_time));
         }
     }
 

@@ -7,8 +7,8 @@ use simulator::{
 
 use super::NAMESPACE;
 
-pub(super) fn pod_volume_names(world: &Kubernetes, pod: &str) -> Vec<String> {
-    world.with_api_server_state(|api| {
+pub(super) fn pod_volume_names(kubernetes: &Kubernetes, pod: &str) -> Vec<String> {
+    kubernetes.with_api_server_state(|api| {
         let Some(pod) = api.get(&PODS, NAMESPACE, pod) else { return Vec::new() };
         let names = pod["spec"]["volumes"].as_array().into_iter().flatten().filter_map(|volume| {
             let name = volume["persistentVolumeClaim"]["claimName"].as_str()?;

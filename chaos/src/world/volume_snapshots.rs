@@ -24,10 +24,10 @@ const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 pub(super) struct VolumeSnapshots(Arc<Mutex<BTreeMap<String, Vec<Disk>>>>);
 
 impl VolumeSnapshots {
-    pub(super) async fn snapshot_periodically(self, world: Kubernetes, runtime: SimRuntime) {
+    pub(super) async fn snapshot_periodically(self, kubernetes: Kubernetes, runtime: SimRuntime) {
         loop {
             tokio::time::sleep(SNAPSHOT_INTERVAL).await;
-            self.snapshot_all_volumes(&world, &runtime);
+            self.snapshot_all_volumes(&kubernetes, &runtime);
         }
     }
 
@@ -35,15 +35,15 @@ impl VolumeSnapshots {
         self.0.lock().get(volume).cloned().unwrap_or_default()
     }
 
-    fn snapshot_all_volumes(&self, world: &Kubernetes, runtime: &SimRuntime) {
-        for pod in world.with_api_server_state(|api| api.list(&PODS, Some(NAMESPACE))) {
+    fn snapshot_all_volumes(&self, kubernetes: &Kubernetes, runtime: &SimRuntime) {
+        for pod in kubernetes.with_api_server_state(|api| api.list(&PODS, Some(NAMESPACE))) {
             let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
             let Some((_, member)) = runtime.member_status(text("uid")) else { continue };
             let voters = member.members.iter().filter(|(.., is_learner)| !is_learner);
             if voters.count() < MIN_VOTERS_FOR_ROLLBACK {
                 continue;
             }
-            for volume in pod_volume_names(world, text("name")) {
+            for volume in pod_volume_names(kubernetes, text("name")) {
                 let Some(disk) = runtime.persistent_volume_disk(&volume) else { continue };
                 let mut all = self.0.lock();
                 let snapshots = all.entry(volume).or_default();

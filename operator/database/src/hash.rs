@@ -98,25 +98,25 @@ struct RetainedVersions {
 const UNCOMPACTED_ROW_MARKER: u64 = u64::MAX;
 
 impl RetainedVersions {
-    fn contains(&self, number: u64) -> bool {
-        let bits = self.bits.get((number / 64) as usize);
-        bits.is_some_and(|bits| bits & (1 << (number % 64)) != 0)
+    fn contains(&self, row_number: u64) -> bool {
+        let bits = self.bits.get((row_number / 64) as usize);
+        bits.is_some_and(|bits| bits & (1 << (row_number % 64)) != 0)
     }
 
-    fn set_row_retained(&mut self, number: u64, is_retained: bool) {
-        let at = (number / 64) as usize;
+    fn set_row_retained(&mut self, row_number: u64, is_retained: bool) {
+        let at = (row_number / 64) as usize;
         if self.bits.len() <= at {
             self.bits.resize(at + 1, 0);
         }
-        let bit = 1 << (number % 64);
+        let bit = 1 << (row_number % 64);
         self.bits[at] = if is_retained { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Finds the rows at or below revision `compacted` that survive compaction. A row survives if it is still its key's
+    /// Finds the rows at or below revision `compact_revision` that survive compaction. A row survives if it is still its key's
     /// latest version at `revision`. To limit memory use, the file is read in passes of at most `max_keys` keys each.
     async fn find_in_database(
         database: &Database,
-        compacted: i64,
+        compact_revision: i64,
         revision: i64,
         max_keys: usize,
     ) -> Result<Self, ReadError> {
@@ -133,7 +133,7 @@ impl RetainedVersions {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compacted { UNCOMPACTED_ROW_MARKER } else { number };
+                    let this = if at.main > compact_revision { UNCOMPACTED_ROW_MARKER } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
                     if let Some(before) = before.filter(|it| *it != UNCOMPACTED_ROW_MARKER) {
