@@ -8,9 +8,9 @@ use operator::k8s::quantity::to_thousandths;
 use crate::{Observation, observation::ObservedCluster};
 
 impl Observation {
-    /// Checks that the cluster has converged. It must have exactly `voter_count` healthy voters, and no learners or extra
-    /// pods. The voters must agree on the membership and the leader. The cluster must match its spec and have a current
-    /// status.
+    /// Checks that the cluster has converged. It must have exactly `voter_count` healthy voters, and no learners or
+    /// extra pods. The voters must agree on the membership and the leader. The cluster must match its spec and have a
+    /// current status.
     ///
     /// # Errors
     /// Describes the first unmet requirement.
@@ -62,8 +62,8 @@ impl Observation {
         Ok(())
     }
 
-    /// Checks that the cluster consists of `voter_count` healthy voters that agree on the membership and the leader. Does not
-    /// look at the EtcdCluster's status.
+    /// Checks that the cluster consists of `voter_count` healthy voters that agree on the membership and the leader.
+    /// Does not look at the EtcdCluster's status.
     ///
     /// # Errors
     /// Describes the first unmet requirement.
@@ -91,12 +91,12 @@ impl Observation {
             let list = pod.member.as_ref().and_then(|member| member.list.as_ref());
             let list = list.filter(|list| list.linearizable);
             let list = list.ok_or_else(|| {
-                format!("member {} returned no linearizable member list", pod.name)
+                format!("member {} did not answer a linearizable MemberList request", pod.name)
             })?;
             if list.ids() != ids || list.voter_ids() != ids {
                 let name = &pod.name;
                 return Err(format!(
-                    "{name} reports a member list that differs from the running voters"
+                    "the membership that {name} reports differs from the expected one voter per pod"
                 ));
             }
         }
@@ -147,7 +147,7 @@ mod tests {
         assert!(error_after(|it| member(it).cluster = 8).contains("2 different clusters"));
         assert!(error_after(|it| member(it).learner = true).contains("is a learner"));
         let stale = error_after(|it| member_list(it).linearizable = false);
-        assert!(stale.contains("no linearizable member list"));
+        assert!(stale.contains("did not answer a linearizable MemberList request"));
         assert!(error_after(|it| member_list(it).members.truncate(2)).contains("differs from"));
         let outdated = error_after(|it| member(it).version = "3.5.20".to_owned());
         assert!(outdated.contains("version 3.5.20"));

@@ -109,8 +109,9 @@ pub fn normalize_shell_line(line: &str) -> String {
     plain
 }
 
-/// Applies [`normalize_shell_line`] to each line of a shell script, to replace typographic characters. If the script
-/// were handled as a whole, an apostrophe in a comment would open a quote that runs into the following lines.
+/// Replaces the typographic quotes, spaces and dashes in a shell script with their ASCII forms.
+///
+/// Each line is handled separately, so that an apostrophe in a comment does not make later lines look quoted.
 #[must_use]
 pub fn normalize_shell_script(text: &str) -> String {
     text.split_inclusive('\n').map(normalize_shell_line).collect()

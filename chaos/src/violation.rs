@@ -14,7 +14,7 @@ pub struct Violation {
     pub evidence: String,
 }
 
-/// Prints only the evidence. [`Violation::describe_invariant`] describes the violated invariant.
+/// Prints what was observed, without naming the violated invariant. For that, use [`Violation::describe_invariant`].
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.evidence)

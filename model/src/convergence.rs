@@ -1,8 +1,8 @@
 //! Liveness check: once faults and edits stop, the cluster converges to its spec from every state.
 //!
-//! From each state, the check reverts bad spec edits, refreshes the operator's caches, and takes steps until none is
-//! left. It does so in two fixed orders: one prefers steps of etcd and Kubernetes, the other prefers reconcile passes.
-//! It stops early at a state that is already known to converge.
+//! The check first reverts a broken pod template and refreshes the operator's caches. It then runs the model until
+//! nothing changes, or until it reaches a state that is known to converge. Each state is checked twice: once with etcd
+//! and Kubernetes acting first, and once with the operator acting first.
 
 use crate::{
     decision::DecisionCache,
@@ -93,8 +93,8 @@ impl ConvergenceChecker {
     }
 }
 
-/// Whether the cluster has a single voter and that voter's PVC is being deleted. The operator cannot save the data, so
-/// it reports the problem and waits for the user.
+/// Whether the PVC of the cluster's only voter is being deleted. In that state the operator cannot save the data, and
+/// is expected to report the problem and wait for the user.
 fn is_sole_voter_pvc_terminating(world: &World) -> bool {
     let mut voters = world.voters();
     match (voters.next(), voters.next()) {

@@ -46,9 +46,9 @@ pub struct PlannerDecision {
     pub replicas: Option<u8>,
     pub files: Option<[File; MAX_MEMBERS]>,
     pub act: Option<ModelAction>,
-    /// The number of initial members to create data directories for. `None` unless the plan bootstraps the cluster.
+    /// If the plan bootstraps the cluster, the number of initial members. The operator creates their data directories.
     pub seeds: Option<u8>,
-    /// The member entries of the resulting status.
+    /// The `status.members` entries that this reconcile pass writes, indexed by ordinal.
     pub records: [MemberStatusEntry; MAX_MEMBERS],
     /// Whether the EtcdCluster status that this reconcile pass writes contains the etcd cluster ID.
     pub has_id: bool,
@@ -103,7 +103,7 @@ impl<'a> DecisionCache<'a> {
         &self.all[usize::try_from(index).unwrap_or(usize::MAX)]
     }
 
-    /// Returns the planned action or waiting reason for a view, as text for traces.
+    /// Describes what the operator plans to do when it observes `view`, for example `wait (QuorumLost)`.
     pub fn describe_plan(&self, view: &OperatorView) -> String {
         let (_, _, plan) = self.run_planner(view);
         match (&plan.action, &plan.waiting) {

@@ -45,7 +45,7 @@ impl World {
                 Pod::Running => "running",
                 Pod::Crashed => "crashed",
                 Pod::ExitedNoData => "exited with an empty data directory",
-                Pod::ExitedNoConfig => "exited without a config file",
+                Pod::ExitedNoConfig => "exited because its config file is missing",
                 Pod::Ending => "pod terminating",
             },
             match (seen.pod, seen.template) {
@@ -62,13 +62,13 @@ impl World {
                 File::None => "",
                 File::New => "configured to bootstrap",
                 File::Join => "configured to join",
-                File::Started => "configured without peers",
-                File::Earlier => "configured for a removed member",
+                File::Started => "configured to restart from existing data",
+                File::Earlier => "config file left over from a removed member",
             },
             match (seen.record.member_ref, seen.record.volume) {
-                (RecordedMember::Present, Volume::Other) => "status records a different PVC",
-                (RecordedMember::Present, _) => "listed in status",
-                (RecordedMember::Earlier, _) => "status still lists a removed member",
+                (RecordedMember::Present, Volume::Other) => "its PVC differs from the one in status.members",
+                (RecordedMember::Present, _) => "listed in status.members",
+                (RecordedMember::Earlier, _) => "status.members still has the ID of a removed member",
                 (RecordedMember::Nobody, _) => "",
             },
         ];

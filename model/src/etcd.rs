@@ -42,7 +42,8 @@ impl World {
         ordinals().filter(|slot| self.members[*slot].role == Role::Learner).count()
     }
 
-    /// Bootstraps the cluster if possible, and drops a leader that has stopped or lost quorum.
+    /// Applies the changes that etcd makes on its own. A new cluster bootstraps once enough members run. A leader steps
+    /// down if it has stopped, is no longer a voter, or has lost quorum.
     pub fn bootstrap_or_drop_leader(&mut self) {
         if !self.formed {
             self.try_bootstrap();
@@ -171,7 +172,8 @@ impl World {
         Some(Ok(world))
     }
 
-    /// Returns the state that a pod enters when its container starts, or `None` if etcd is stuck waiting for a peer.
+    /// Returns the pod's state after its container starts. Returns `None` if the member cannot join yet, because no
+    /// other member is running.
     fn pod_after_start(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
         let has_running_peer = ordinals().any(|other| {
@@ -225,14 +227,13 @@ impl World {
         }
     }
 
-    /// Whether so many voters have lost their data that quorum can never return. A voter that never had data also
-    /// counts as lost if it cannot start empty, because its configuration file expects existing data
-    /// ([`File::Started`]).
+    /// Whether so many voters have lost their data that the cluster can never regain quorum.
     pub fn is_quorum_permanently_lost(&self) -> bool {
         let voters = self.voters().count();
         let lost = self.voters().filter(|slot| match self.members[*slot].data {
             Data::Here => false,
             Data::Lost => true,
+            // This voter cannot start either if its configuration expects existing data.
             Data::Never => self.kube.slots[*slot].file == File::Started,
         });
         self.formed && voters - lost.count() < quorum(voters)

@@ -133,8 +133,8 @@ impl World {
         self.step_if(self.kube.bad != is_broken, |world| world.kube.bad = is_broken)
     }
 
-    /// Stores the StatefulSet `set`. Its pod template is marked outdated if the operator's cache missed a template
-    /// edit.
+    /// Models the operator writing the StatefulSet. If the user edited the pod template after the operator's cache went
+    /// stale, the operator writes the old template.
     pub fn write_stateful_set(&mut self, set: StatefulSetState) {
         let outdated = self.cache.is_some_and(|cache| cache.edited);
         let template = match set.template {

@@ -1,17 +1,22 @@
-//! Model checker for the planner. It explores every interleaving of reconcile passes, faults, spec edits, and steps of
-//! etcd and Kubernetes, within given bounds.
+//! Model checker for the planner, the function that decides the operator's next action. Within given bounds, it
+//! explores every interleaving of reconcile passes, faults, spec edits, and steps of etcd and Kubernetes.
 //!
-//! The planner, its audit and the status code are the real ones. They run against an abstract cluster of up to five
-//! members. The search uses no IO, clock or randomness, so the same bounds give the same states in the same order.
+//! The operator's real code plans each action, checks its safety and computes the status. The cluster is abstract, with
+//! up to five members. The search uses no IO, clock or randomness, so the same bounds give the same states in the same
+//! order.
 //!
 //! Reading order: `world` (the state), `etcd` and `kubernetes` (transitions), `operator_view` and `translate` (the
 //! planner's input), `decision` (its output), `reconcile` (the effects), `safety` and `convergence` (the properties),
 //! `steps` and `search` (the exploration). [`trust`] is a separate model of certificate rotation.
 //!
-//! Not modelled: networks, the Kubernetes API and the executor (the simulator covers those), user-approved quorum
-//! recovery, alarms, volume expansion, the individual seeding steps, lagging learners, version upgrades, late
-//! configuration files, and changes between an observation and the resulting action. All timestamps in a view have the
-//! same age, so an old pod never appears beside a new one.
+//! Not modelled:
+//!
+//! - Networks, the Kubernetes API and the code that executes a plan. The simulator covers those.
+//! - User-approved quorum recovery, alarms, volume expansion and version upgrades.
+//! - The individual steps that create the initial members' data directories.
+//! - Lagging learners, and configuration files that reach a pod late.
+//! - Changes between an observation and the resulting action.
+//! - Objects of different ages. The planner never sees an old pod beside a new one.
 
 mod compat;
 mod convergence;

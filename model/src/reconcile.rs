@@ -1,7 +1,8 @@
 //! Models one reconcile pass (observe, plan, apply objects, act, write the status) and the points at which it can fail.
 //!
-//! The operator's cache may be stale. So before an action, the model rereads what the action depends on (the desired
-//! size, the pod or the PVC), as the real operator does. A deletion never hits a newer object with the same name.
+//! A plan may be based on a stale cache, so the model includes the real operator's two safeguards. Before an action, it
+//! rereads the desired size, pod or PVC that the action depends on. It also never deletes an object that was recreated
+//! after being cached.
 
 use operator::plan::RemovalReason;
 
@@ -19,7 +20,8 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReconcileOutcome {
-    /// The pass runs to its end. Also covers a pass whose action fails, since the operator records no such failure.
+    /// The pass runs to its end. A failed action needs no variant of its own, because the operator keeps no record of
+    /// the failure.
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
@@ -31,7 +33,8 @@ pub enum ReconcileOutcome {
     Late,
 }
 
-/// The parameters of one modelled reconcile pass: the age of the state, any unreachable member, and the outcome.
+/// The conditions of one modelled reconcile pass: how long after the last change it runs, which member it cannot reach,
+/// and how it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePass {
     pub age: TimeSinceChange,
@@ -47,7 +50,10 @@ impl ReconcilePass {
     }
 }
 
-/// Simulates one reconcile pass. Returns `None` if the state is unchanged or the outcome `pass.end` is impossible.
+/// Returns the state after one reconcile pass, or the safety rule that the pass breaks.
+///
+/// Returns `None` if the pass changes nothing or cannot end as `pass.end` requests. For example, etcd cannot commit a
+/// membership change late if the plan contains none.
 pub fn run_reconcile_pass(
     world: &World,
     pass: ReconcilePass,
@@ -102,8 +108,10 @@ fn apply_decision(
     Ok(after)
 }
 
-/// Models the bootstrap: creates the data of the first `member_count` voters, and records the cluster ID. Does nothing if an
-/// ID is already recorded, like the real operator. This is a single step, because no member runs yet to interfere.
+/// Bootstraps the cluster: creates `member_count` voters with their data, and records the cluster ID in the status.
+/// Like the real operator, it does nothing if the status already has an ID.
+///
+/// One atomic step is enough to model this, because no member is running yet.
 fn bootstrap_from_seeded_volumes(world: &mut World, member_count: u8) {
     if world.kube.has_id {
         return;
@@ -122,9 +130,12 @@ fn bootstrap_from_seeded_volumes(world: &mut World, member_count: u8) {
     (world.kube.has_id, world.formed) = (true, true);
 }
 
-/// Models how the operator writes the ConfigMap and StatefulSet. Each is written only if it differs from its cached
-/// copy. As in the real operator, two dangerous writes are skipped: a ConfigMap that would bootstrap an existing
-/// cluster again, and a StatefulSet that is scaled to zero because the cached spec is outdated.
+/// Writes the planned ConfigMap and StatefulSet, each only if it differs from the operator's cached copy.
+///
+/// Like the real operator, it skips two dangerous writes:
+///
+/// - A ConfigMap that would bootstrap an existing cluster again.
+/// - A scale-down to zero that is based on an outdated spec.
 fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) {
     let read = *world.cached_kube_state();
     let differ =
@@ -149,16 +160,17 @@ fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) 
     }
 }
 
-/// Whether the checks made just before `action` still pass. Before removing a member, the operator rereads the spec, pod
-/// or PVC to confirm the reason. For a restart, the API server deletes the pod only if it matches the cached copy.
+/// Whether `action` may go ahead. A removal or restart is skipped if it was planned from outdated cached objects.
 fn preconditions_hold(world: &World, action: ModelAction) -> bool {
     let cached = world.cached_kube_state();
     match action {
+        // Before removing a member, the operator rereads the spec, pod or PVC to confirm the reason.
         ModelAction::Remove(_, RemovalReason::ScaleDown) => cached.size == world.kube.size,
         ModelAction::Remove(slot, RemovalReason::DataLost(_)) => {
             let slot = usize::from(slot);
             world.is_cached_pod_current(slot) && world.is_cached_claim_current(slot)
         }
+        // The API server deletes the pod only if it matches the cached copy.
         ModelAction::Restart(slot, _) => {
             let slot = usize::from(slot);
             world.is_cached_pod_current(slot)

@@ -54,7 +54,7 @@ pub enum BrokenRule {
     /// A volume with a current member's data is deleted.
     #[error("the operator deletes the volume that holds the data of member {0}")]
     MembersVolume(u8),
-    /// The StatefulSet is scaled below a member that has data.
+    /// Scaling down the StatefulSet deletes the pod of a member that still has data.
     #[error(
         "scaling the StatefulSet to {replicas} replicas deletes the pod of member {slot}, which \
          is still needed"

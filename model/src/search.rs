@@ -130,7 +130,7 @@ struct StateSpaceSearch<'a> {
     progress: SearchProgress,
 }
 
-/// A rule violation, with only the steps after `state`. The steps that lead to `state` are reconstructed later.
+/// A rule violation whose full trace has not been built yet. It holds only the last steps, from `state` onward.
 struct ViolationWithoutTrace {
     state: u32,
     /// The steps from `state` to the violation, each paired with the state in which it was taken.

@@ -38,7 +38,7 @@ pub enum Step {
 /// The state after a step, or the rule that the step breaks.
 pub type StepResult = Result<World, BrokenRule>;
 
-/// Calls `visit` with each transition possible from `world` and its result. `max_cluster_size` is the maximum cluster size.
+/// Calls `visit` with each step that is possible from `world`, and with that step's result.
 pub fn for_each_step(
     world: &World,
     max_cluster_size: u8,
@@ -185,7 +185,7 @@ impl fmt::Display for Step {
             Self::Resize(size) => write!(f, "the user sets the size to {size}"),
             Self::Edit => write!(f, "the user changes the pod template"),
             Self::Mistake(true) => {
-                write!(f, "the user breaks the pod template so that no member starts")
+                write!(f, "the user sets a broken pod template, with which etcd cannot start")
             }
             Self::Mistake(false) => write!(f, "the user reverts the broken pod template"),
             Self::Crash(slot) => write!(f, "! member {slot} crashes"),
@@ -210,9 +210,9 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
     }
     f.write_str(match pass.end {
         Whole => return Ok(()),
-        WritesRejected => ", and the API server rejects every write except the status",
+        WritesRejected => ", but the API server accepts only its status update",
         CrashAfterApply => ", applies the Kubernetes objects, then crashes before the planned action",
         CrashBeforeStatus => ", runs the planned action, then crashes before writing the status",
-        Late => " and gets an error for a membership change that etcd commits later",
+        Late => ", and its membership change returns an error although etcd commits it later",
     })
 }

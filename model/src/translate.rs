@@ -51,7 +51,7 @@ struct PrecomputedMember {
 }
 
 impl PlannerTranslator {
-    /// Precomputes the values for clusters of this etcd version.
+    /// Creates a translator for this etcd version. Precomputes each member's name, ID, URLs and configuration files.
     pub fn new(version: EtcdVersion) -> Self {
         let desired = default_desired_state(version);
         let identity = &desired.identity;
@@ -205,7 +205,7 @@ impl PlannerTranslator {
         })
     }
 
-    /// Converts a member's status entry into its ordinal and a model record.
+    /// Converts an entry of `status.members` into the member's ordinal and the model's form of that entry.
     pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, MemberStatusEntry)> {
         let slot = ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);

@@ -1,8 +1,8 @@
 //! Model-checks certificate rotation: in every explored order of events, no TLS connection may be rejected.
 //!
-//! At any time, a member may restart, and the user may replace the CAs or supply an external certificate. A changed
-//! Secret reaches the mounted files with a delay. For members, the delay is unlimited. For the user's client, it is at
-//! most the time that the operator gives clients to load a new CA.
+//! At any time, a member may restart, and the user may replace the CAs or supply an external certificate. Mounted files
+//! lag behind their Secret. A member's files may lag indefinitely. The files of the user's etcd client are updated
+//! before the operator stops waiting for clients to load a new CA.
 //!
 //! The operator's real code decides each step, on real certificates. A state records only which CA signed each
 //! certificate, so states that differ in nothing else are merged. Expiry and renewal are left to the operator's tests.
@@ -15,11 +15,12 @@ use operator::tls::{
     ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, ExternalCertificate,
 };
 
-/// The number of parties that mount certificates: the members, then the user.
+/// The number of processes that mount certificates: two etcd members and the user's etcd client.
 const CERT_HOLDER_COUNT: usize = 3;
 const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
-/// The age that the model gives a CA change, so that the operator assumes all clients have loaded the new CA bundle.
+/// A delay long enough for the operator to assume that all clients have loaded a new CA bundle. The model backdates a
+/// CA change by this much to simulate the wait.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
@@ -33,7 +34,7 @@ pub enum SigningCa {
     Company(u8),
 }
 
-/// Records which CA signed each certificate in use, and which CAs each bundle contains.
+/// The model's summary of a cluster's certificates: which CA signed each one, and which CAs each trust bundle lists.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CertificateSigners {
     server: SigningCa,
@@ -49,9 +50,9 @@ pub struct CertificateSigners {
 /// How far the latest change to the certificate Secrets has spread to the members and the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PropagationStage {
-    /// The Secrets have just changed. The members and the user may still have the old certificate files mounted.
+    /// The Secrets have just changed. The members and the user's etcd client may still see the old certificate files.
     New,
-    /// The user's client has received the updated certificate files.
+    /// The etcd client that the user runs has received the updated certificate files. The members may not have.
     Arrived,
     /// The time that the operator allows for clients to load the new CA bundle has passed.
     Done,
@@ -86,7 +87,7 @@ struct RotationInput {
 pub type RotationRule<'a> =
     &'a dyn Fn(&ActiveCertificates, &DesiredCertificates<'_>) -> ActiveCertificates;
 
-/// Returns the certificates after one rotation step from `in_use` toward `desired`, using the operator's own code.
+/// Runs one step of the operator's real certificate rotation, and returns the certificates that replace `in_use`.
 ///
 /// # Panics
 /// If a certificate cannot be generated because the random number generator fails.
@@ -105,7 +106,7 @@ pub struct CertRotationReport {
     pub refused: Option<(String, Vec<String>)>,
 }
 
-/// Real certificates for every possible signer, and the memoized rotation decisions.
+/// Real certificates for every CA in the model, and a cache of the operator's certificate rotation decisions.
 struct CertificateFixtures<'a> {
     rule: RotationRule<'a>,
     time: Timestamp,
@@ -278,8 +279,9 @@ impl<'a> CertificateFixtures<'a> {
         next
     }
 
-    /// Whether the server and peer certificates in the set `presented` are signed by CAs that the set `verifier` trusts. Skips
-    /// the peer client certificate, which the operator cannot observe, and which rotates with the other two.
+    /// Whether the CA bundles in `verifier` trust the server and peer certificates in `presented`.
+    ///
+    /// The peer client certificate is not checked. The operator cannot observe it, and it rotates with the other two.
     fn is_trusted_by(&self, presented: SignerSetId, verifier: SignerSetId) -> bool {
         let (presented, verifier) = (&self.sets[presented], &self.sets[verifier]);
         verifier.authorities.contains(&presented.server) && verifier.peers_accepted.contains(&presented.peer)

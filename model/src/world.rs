@@ -34,7 +34,7 @@ states! {
 }
 
 states! {
-    /// Which of a member's name and client URLs appear in etcd's member list.
+    /// What etcd's member list shows about a member: nothing yet, only its name, or its name and client URLs.
     Published {
         /// Neither name nor client URLs: the member was added but has not started.
         Nothing,
@@ -95,15 +95,16 @@ states! {
         New,
         /// The file lists the peers of an existing cluster, so that the member can join with an empty data directory.
         Join,
-        /// The file lists no peers. The member can restart from its data directory, but cannot start with an empty one.
+        /// The etcd configuration of a member that has already started. It lists no peers, so the member cannot start
+        /// with an empty data directory.
         Started,
-        /// The file was written for an earlier member at this ordinal, which has since been removed.
+        /// A leftover etcd configuration of a removed member that had the same ordinal.
         Earlier,
     }
 }
 
 states! {
-    /// The member ID in an ordinal's EtcdCluster status entry: none, a removed member's, or the current member's.
+    /// Which member an entry of `status.members` refers to: none, one that was removed, or the current one.
     RecordedMember { Nobody, Earlier, Present }
 }
 
@@ -128,7 +129,7 @@ pub struct OrdinalObjects {
     pub template: Template,
     pub claim: Claim,
     pub record: MemberStatusEntry,
-    /// The configuration file in the ConfigMap.
+    /// The member's etcd configuration file, as stored in the cluster's ConfigMap.
     pub file: File,
 }
 

@@ -43,7 +43,8 @@ pub struct CallRecorder {
 
 #[derive(Default)]
 struct RecorderState {
-    /// Calls that await a response, with their request paths. Each is recorded unless it is rejected.
+    /// Destructive calls that await a response, each with its request path. A call that the server rejects is discarded
+    /// instead of recorded.
     pending: Vec<(String, DestructiveCall)>,
     done: Vec<DestructiveCall>,
 }
@@ -202,9 +203,10 @@ impl CallRecorder {
 }
 
 impl ClusterObjects {
-    /// Returns the PVCs whose data is lost by deleting the pods that `is_deleted` selects. Normally these are the
-    /// PVCs that are already terminating. Set `deletes_pvcs` if every PVC is deleted with its pod. Terminating pods
-    /// are ignored.
+    /// Returns the PVCs that lose their data when the pods that match `is_deleted` are deleted.
+    ///
+    /// A terminating PVC exists only as long as its pod, so it is lost. Other PVCs of these pods are lost only if
+    /// `deletes_pvcs` is true. Pods that are already terminating are ignored.
     fn claims_lost_with_pods(
         &self,
         is_deleted: impl Fn(&Value) -> bool,
@@ -245,8 +247,10 @@ fn forces_new_cluster(call: &OutgoingCall, request_body: &Bytes) -> bool {
             .is_ok_and(|request_body| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| request_body.contains(it)))
 }
 
-/// Whether Kubernetes garbage-collects the PVC `claim` as soon as `owner` is deleted. False if `owner` has a finalizer,
-/// because the operator then gets to clean up first. The operator's cleanup calls are recorded separately.
+/// Whether deleting `owner` immediately garbage-collects the PVC `claim`.
+///
+/// A finalizer on `owner` prevents that, and lets the operator clean up first. Any destructive call in that cleanup is
+/// recorded on its own.
 fn is_cascade_deleted(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()

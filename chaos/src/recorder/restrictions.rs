@@ -67,8 +67,9 @@ pub(super) fn find_violated_restriction(
     is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
-/// Whether `call` may be a patch that removes a PVC's owner reference because `cluster` has `retentionPolicy: Retain`.
-/// The operator is allowed to send such a patch even while the cluster is paused.
+/// Whether `call` patches a PVC that still has an owner reference, although `cluster` has `retentionPolicy: Retain`.
+///
+/// The operator may remove that reference even while the cluster is paused. The patch's content is not checked.
 fn is_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
@@ -77,7 +78,8 @@ fn is_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> 
         && claim.is_some_and(|claim| claim["metadata"]["ownerReferences"][0].is_object())
 }
 
-/// Whether `target` is named like a member's pod or PVC, or like a shared object of `cluster` such as its Service.
+/// Whether the object `target` belongs to `cluster`, judging by its name alone. For example, the pod `demo-0` and the
+/// Service `demo-client` belong to the cluster `demo`.
 fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
     let rest = target.name.strip_prefix(cluster).unwrap_or(" ");
@@ -87,8 +89,11 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
     ["", "-client", "-config", "-tls"].contains(&rest) || of_member
 }
 
-/// Whether restarting `pod` would be routine maintenance that can wait. That is the case if all members are ready, the
-/// user has neither fenced the pod nor asked for its restart, and no repair needs a restart.
+/// Whether restarting `pod` is routine maintenance that can wait. All of these must hold:
+///
+/// - Every member is ready.
+/// - The user has not requested the restart with the restart or fencing annotation.
+/// - No repair, such as replacing a deleted TLS Secret, requires restarts.
 fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));
     let own = |it: &Value| {
@@ -110,7 +115,8 @@ fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         && !members.iter().any(|it| was_tls_secret_deleted(api, it))
 }
 
-/// Whether ready pods must be restarted: to raise the quota after a NOSPACE alarm, or to end a quorum recovery.
+/// Whether the cluster needs a repair that restarts even healthy pods. Such repairs are raising the storage quota after
+/// a NOSPACE alarm, and completing a quorum recovery.
 fn needs_repair_restarts(cluster: &Value) -> bool {
     let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
     let status = &cluster["status"];
@@ -118,7 +124,8 @@ fn needs_repair_restarts(cluster: &Value) -> bool {
     is_recovering || conditions.any(|it| it["reason"] == "NoSpace")
 }
 
-/// Whether the TLS Secret of `pod` was deleted since the pod was created. Such a pod is ready but rejects new clients.
+/// Whether the TLS Secret that `pod` mounts is missing, or was recreated after the pod was created. The pod then
+/// rejects new clients, although it still reports ready.
 fn was_tls_secret_deleted(api: &ApiServer, pod: &Value) -> bool {
     let mut volumes = pod["spec"]["volumes"].as_array().into_iter().flatten();
     let volume = volumes.find(|it| it["name"] == "tls");

@@ -1,8 +1,10 @@
 //! Detects Kubernetes objects that no EtcdCluster owns, even if they are named like the objects of a cluster.
 //!
-//! An object is owned if it has an owner reference to a cluster, or a label with the cluster's UID. The label may also
-//! hold the UID of an earlier cluster whose volumes were adopted. PVCs that a StatefulSet creates have neither marker.
-//! They count as owned if their name matches the StatefulSet's volume claim template.
+//! An object counts as owned in any of these cases:
+//!
+//! - It has an owner reference to a cluster.
+//! - It is labelled with the UID of a cluster, or of an earlier cluster whose volumes were adopted.
+//! - It is a PVC named after the StatefulSet's volume claim template. Such PVCs lack the reference and the label.
 
 use std::sync::Arc;
 
@@ -15,7 +17,7 @@ use super::{
     data_copies::{list_clusters, object_name},
 };
 
-/// The resource types to check for name conflicts, in which the operator mistakes a user's object for its own.
+/// The resource types for which the operator could mistake a user's object for its own, because the names are equal.
 pub(super) const NAME_CONFLICT_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",
@@ -36,8 +38,10 @@ pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<
     (!is_ours).then_some(object)
 }
 
-/// Whether the user is the object's only field manager, apart from status updates. This is how a user's object is
-/// recognized when testing a third-party operator, because it is unknown how that operator marks its own objects.
+/// Whether only the user has written `object`, according to its `managedFields`. Status updates are ignored.
+///
+/// Tests of third-party operators use this to recognize the user's objects, because the harness does not know how those
+/// operators mark their own.
 pub(super) fn is_managed_by_user(object: &Value) -> bool {
     let managers = object["metadata"]["managedFields"].as_array();
     let is_users = |it: &Value| it["manager"] == "user" || it["subresource"] == "status";

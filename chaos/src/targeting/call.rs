@@ -93,7 +93,7 @@ impl FromStr for NthOccurrence {
         let nth = number.map(Self).filter(|nth| nth.0 > 0 && nth.to_string() == text);
         nth.ok_or_else(|| {
             format!(
-                "`{text}` does not say which operator call to wait for. Use `next`, `2nd`, `3rd`, \
+                "`{text}` is not a valid ordinal for an operator call. Use `next`, `2nd`, `3rd`, \
                  `4th` and so on"
             )
         })

@@ -3,7 +3,7 @@
 /// Harm from an injected fault that the operator cannot prevent. Later checks are relaxed to allow for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
-    /// An object in a backup store is missing, so a restore or a drill may fail.
+    /// An object is missing from a backup store, so restores and restore tests may fail.
     StoreObject,
     /// A member's database differs from the others', and only a hash check shows it.
     Database,

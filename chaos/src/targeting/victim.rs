@@ -11,9 +11,9 @@ use crate::{Observation, observation::ObservedPod};
 pub enum FaultTarget {
     /// The leader, according to the member with the highest applied index.
     Leader,
-    /// The first follower.
+    /// One follower: the first in pod order.
     Follower,
-    /// The first learner.
+    /// One learner: the first in pod order.
     Learner,
     /// The member in the pod with this ordinal.
     Ordinal(u32),
@@ -25,7 +25,7 @@ pub enum FaultTarget {
     Zone,
     /// Every member that has a pod.
     All,
-    /// One member, chosen by the seed when the fault fires.
+    /// One member, picked at random when the fault fires. The run's seed determines the choice.
     Any,
     /// A member with this role, or any member if none has it.
     OrAny(TargetRole),
@@ -75,14 +75,16 @@ impl FaultTarget {
             || self == Self::OrAny(TargetRole::Majority)
     }
 
-    /// Whether this target can select any member, either always or as a fallback when no member has the preferred role.
+    /// Whether the fault may hit a member of any role. True for [`Self::Any`] and [`Self::OrAny`].
     #[must_use]
     pub fn accepts_any_member(self) -> bool {
         matches!(self, Self::Any | Self::OrAny(_))
     }
 
-    /// Returns the members that this target can select, best match first. For a target that can fall back to [any
-    /// member](Self::accepts_any_member), the random number `tie_breaker` breaks ties between equally good matches.
+    /// Returns the members that the fault could hit, best match first.
+    ///
+    /// `tie_breaker` is a random number that orders equally good matches. Only [`Self::Any`] and [`Self::OrAny`] use
+    /// it.
     #[must_use]
     pub fn ranked_victims(self, observed: &Observation, tie_breaker: u64) -> Vec<FaultVictim> {
         let rotated = |mut victims: Vec<FaultVictim>| {
@@ -142,13 +144,15 @@ impl FaultTarget {
         }
     }
 
-    /// Picks two members for a network fault between them. `self` selects the returned member, and `peer_target` its `peer`.
+    /// Picks two members for a network fault between them. `self` selects the returned member, and `peer_target` its
+    /// `peer`.
     #[must_use]
     pub fn find_victim_pair(self, peer_target: Self, observed: &Observation) -> Option<FaultVictim> {
         self.choose_victim_pair(peer_target, observed, 0)
     }
 
-    /// Like [`Self::find_victim_pair`], but uses the random number `tie_breaker` to pick among members that match equally well.
+    /// Like [`Self::find_victim_pair`], but uses the random number `tie_breaker` to pick among members that match
+    /// equally well.
     #[must_use]
     pub fn choose_victim_pair(
         self,
@@ -189,8 +193,8 @@ fn victim_from_pod(pod: &ObservedPod) -> FaultVictim {
 }
 
 impl FaultVictim {
-    /// Returns a copy of this fault target, refreshed from the pod that has the same name in `observed`. The target's
-    /// `peer`, if any, is refreshed too. Returns `None` if either pod is missing or not running.
+    /// Looks up this victim's pod again by name, and returns a copy with the pod's current details, such as its UID.
+    /// Does the same for [`Self::peer`]. Returns `None` if either pod is missing or not running.
     #[must_use]
     pub fn with_current_pods(&self, observed: &Observation) -> Option<Self> {
         let pod = observed.pods.iter().find(|pod| pod.name == self.pod && pod.running)?;
@@ -209,14 +213,14 @@ impl fmt::Display for FaultVictim {
     }
 }
 
-/// Whether etcd's member list shows the member in `pod` as a learner. A member has no name until it starts. So if the
-/// list lacks the pod's name, the result is whether the list has an unnamed learner.
+/// Whether etcd's member list shows the member in `pod` as a learner.
 ///
-/// This uses the list because a learner rarely answers for itself. After receiving a snapshot, it serves no requests
-/// until it has published its name. By that time it has already been promoted.
+/// Asking the learner itself rarely works. After receiving a snapshot, it serves no requests until it has published its
+/// name, and by then it has been promoted.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);
+    // A member has no name until it starts, so an unnamed learner is assumed to be in this pod.
     let mut unnamed = list.members.iter().filter(|it| it.name.is_empty());
     named.map_or_else(|| unnamed.any(|it| it.learner), |listed| listed.learner)
 }

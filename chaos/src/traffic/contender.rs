@@ -29,14 +29,14 @@ use crate::history::{History, Operation, Request, Response};
 
 pub(super) const SHARED_KEY_CLIENT_COUNT: u32 = 3;
 
-/// The TTL of every lease: one week, because the checker assumes that no lease expires during a history.
+/// The TTL of the test clients' leases: one week. The linearizability checker assumes that no lease expires.
 const LEASE_TTL_SECONDS: i64 = 7 * 24 * 3600;
 
 const LEASE_NOT_FOUND: &str = "requested lease not found";
 
-/// Returns how long each shared-key client waits between requests, or `None` if `rates.puts` is 0. To limit the load,
-/// these clients together send at half the configured write rate, and each at most once per `rates.per`.
+/// Returns the time between two requests of one [`SharedKeyClient`], or `None` if the configured write rate is zero.
 pub(super) fn shared_key_request_interval(rates: TrafficRates) -> Option<Duration> {
+    // To limit the load, these clients together send at half the write rate, and each at most once per `rates.per`.
     Some((rates.per * 2 * SHARED_KEY_CLIENT_COUNT).checked_div(rates.puts)?.max(rates.per))
 }
 
@@ -69,7 +69,7 @@ impl SharedKeyClient {
         }
     }
 
-    /// Returns when all clients next send a request together. A client that is running late skips the times it missed.
+    /// Returns the next instant at which all clients send a request together. Instants that have passed are skipped.
     fn next_round_start(&self) -> Instant {
         let now = Instant::now();
         let interval = self.interval / self.factor.load(Relaxed);

@@ -53,8 +53,10 @@ pub struct TrafficRates {
     /// The interval that the rates refer to: one second, or longer for light traffic.
     pub per: Duration,
     pub keys: u32,
-    /// The ID of the history (the log of client operations) to record. Each ID has its own key prefix. Use a new ID
-    /// when restarting clients on existing data, or they would read values that no write in the new history explains.
+    /// The ID of the history (the log of client operations). It determines the prefix of the clients' keys.
+    ///
+    /// Use a new ID when restarting the clients on existing data. Otherwise they would read old values whose writes are
+    /// missing from the new history.
     pub history: u32,
 }
 
@@ -146,8 +148,10 @@ impl Traffic {
         contenders.collect()
     }
 
-    /// Sets whether clients may remove shared keys by deleting them or revoking leases. Call this right after
-    /// [`Traffic::start`]. A later call may be too late, because a client that already has a lease always revokes it.
+    /// Sets whether clients may remove shared keys by deleting them or by revoking leases.
+    ///
+    /// Call this right after [`Traffic::start`]. Once a client holds a lease, it revokes that lease regardless of this
+    /// setting.
     pub fn allow_removals(&self, removals: AllowedKeyRemovals) {
         *self.removals.lock() = removals;
     }
@@ -171,7 +175,7 @@ impl Traffic {
     }
 }
 
-/// Returns the prefix of all keys that test clients use. Each value of [`TrafficRates::history`] gets its own.
+/// Returns the test clients' key prefix for a [history ID](TrafficRates::history): `k` for 0, `h1/k` for 1, and so on.
 #[must_use]
 pub fn key_prefix(history_id: u32) -> String {
     match history_id {
@@ -180,8 +184,8 @@ pub fn key_prefix(history_id: u32) -> String {
     }
 }
 
-/// Splits `total_operations` operations per period `period` evenly among `client_count` clients. Returns the time between two operations of
-/// client number `client_index`, or `None` if that client's share is zero.
+/// Returns the time between two operations of one client, or `None` if that client has none to send. The clients split
+/// the `total_operations` of each `period` evenly.
 fn operation_interval(total_operations: u32, period: Duration, client_count: u32, client_index: u32) -> Option<Duration> {
     let share = total_operations / client_count + u32::from(client_index < total_operations % client_count);
     (share > 0).then(|| period / share)
@@ -232,7 +236,7 @@ impl TrafficClient {
         }
     }
 
-    /// Returns the key for this client's `operation_index`th write. Each client cycles through keys that only it writes.
+    /// Returns the key for the write with this index. Each client cycles through keys that no other client writes.
     fn key_to_write(&self, operation_index: u32) -> String {
         let own = (self.keys - self.index).div_ceil(self.clients).max(1);
         self.key_name(self.index + self.clients * (operation_index % own))

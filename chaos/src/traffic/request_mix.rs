@@ -6,7 +6,8 @@
 use super::{SplitMix64, key_prefix};
 use crate::history::{Operation, Request, Response};
 
-/// The number of shared keys. There are fewer keys than clients, so that two clients conflict in every round.
+/// The number of keys that clients compete for. It is below the number of clients, so that at least two of them always
+/// pick the same key.
 const SHARED_KEY_COUNT: usize = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! A small pseudo-random number generator for the test clients, which cannot use the run's seeded generator.
+//! A small deterministic random number generator (SplitMix64) that test clients use to choose their requests. The
+//! clients cannot use the seeded generator of the test run.
 
 pub(crate) struct SplitMix64(u64);
 

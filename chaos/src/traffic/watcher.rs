@@ -22,7 +22,8 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReceivedWrites {
-    /// When the watcher last began a new watch instead of resuming one. Checks expect it to receive every later write.
+    /// The time from which the watcher must receive every write. It is reset whenever the watch starts from the current
+    /// revision instead of resuming, for example after a compaction.
     pub since: Option<Duration>,
     /// The key-value pairs of all received put events.
     pub values: BTreeSet<(String, String)>,
@@ -116,5 +117,5 @@ impl WatchLoop {
 
 async fn with_idle_timeout<T>(request: impl Future<Output = T>) -> Result<T, Error> {
     let answer = timeout(IDLE_TIMEOUT, request).await;
-    answer.map_err(|_| Error::EndpointError("timed out waiting for a response".to_owned()))
+    answer.map_err(|_| Error::EndpointError("the watch client timed out waiting for etcd".to_owned()))
 }

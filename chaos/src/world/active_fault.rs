@@ -22,7 +22,7 @@ pub struct ActiveFault {
     pub lasts: Duration,
     /// The latency to add, from the `<delay>` argument in the scenario file. Faults without that argument ignore it.
     pub delay: Duration,
-    /// `(n, kind)`: the fault fires on the operator's `n`th call of this kind.
+    /// The operator call at which the fault fires. For example, `(2, Write)` is the operator's second write from now.
     pub call: (u32, OperatorCall),
     pub seed: Seed,
     ends: Mutex<Vec<UndoStep>>,

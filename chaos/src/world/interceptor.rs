@@ -23,8 +23,8 @@ use crate::{
     targeting::{CallTiming, OperatorCall},
 };
 
-/// A function that decides how a fault treats a call to the API server. Its `bool` argument alternates between true and
-/// false from call to call, so that a fault can affect only half of the calls.
+/// Decides whether to disturb a call to the API server, and how. Returns `None` to leave the call alone. The `bool`
+/// argument is true for every second call, for faults that affect only half of the calls.
 type FaultRule = Box<dyn Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send>;
 
 /// Intercepts the operator's calls to inject faults and record forbidden requests.
@@ -41,19 +41,19 @@ struct InterceptorState {
     kills: Vec<ScheduledOperatorKill>,
     /// The stale API server that cache reads are redirected to, if any.
     stale_server: Option<String>,
-    /// The number of calls checked against the fault rules. Used to let a fault affect only every second call.
+    /// Counts the API server calls made while any [`FaultRule`] is installed, so that a rule can hit every second call.
     checked_calls: u64,
     forbidden_acts: Vec<ForbiddenBehavior>,
     write_rates: WriteRateTracker,
     situations: BTreeMap<String, u64>,
-    /// The operator's requests for objects in the namespace of another tenant's EtcdClusters (the neighbours).
+    /// Counts the operator's requests in the namespace of another tenant, which shares the operator.
     neighbour_calls: CallCounts,
 }
 
 struct InstalledFaultRule {
     number: u64,
     rule: FaultRule,
-    /// Where to log the calls that this rule rejects or leaves unanswered. They are not logged anywhere else.
+    /// The trace in which to log calls that the fault rejects or leaves unanswered. No other log shows these calls.
     trace: Option<Trace>,
 }
 
@@ -70,14 +70,14 @@ impl Default for OperatorInterceptor {
 }
 
 impl OperatorInterceptor {
-    /// Returns the forbidden requests seen so far: writes in a hot loop, deletions without a UID precondition, and
-    /// writes on behalf of an EtcdCluster in another namespace.
+    /// Returns the operator's forbidden requests so far. These are writes in a hot loop, deletions without a UID
+    /// precondition, and writes to the tested cluster that mention another tenant's EtcdCluster.
     #[must_use]
     pub fn forbidden_requests(&self) -> Vec<ForbiddenBehavior> {
         self.state.lock().forbidden_acts.clone()
     }
 
-    /// Returns `calls` minus the requests for the namespace of another tenant's EtcdClusters (the neighbours).
+    /// Subtracts from `calls` the requests that the operator made in another tenant's namespace.
     #[must_use]
     pub fn without_neighbour_calls(&self, calls: &CallCounts) -> CallCounts {
         calls.increase_since(&self.state.lock().neighbour_calls)
@@ -145,12 +145,12 @@ impl Interceptor for OperatorInterceptor {
         InterceptDecision::Pass
     }
 
-    /// Redirects watches and paginated lists to an API server with stale data, while a fault has set up such a server.
+    /// Returns the stale API server to redirect `call` to, if a fault has set one up. Only watches and paginated lists
+    /// are redirected.
     ///
-    /// Stale watches also happen in production. Stale lists do not happen to this operator, so they are a deliberately
-    /// harder test. A real server sends a stale list only to a client that accepts any version, such as a Go informer.
-    /// The operator asks for the latest version, which is a quorum read (Kubernetes documentation, "Kubernetes API
-    /// concepts", semantics of `resourceVersion`).
+    /// Redirecting lists is deliberately harsher than production, where only this operator's watches can be stale. Its
+    /// lists request the latest `resourceVersion`, which is a quorum read. Only a client that accepts any version, such
+    /// as a Go informer, gets stale lists (see "Kubernetes API concepts" in the Kubernetes documentation).
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
         if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
             return None;
@@ -178,7 +178,8 @@ impl Interceptor for OperatorInterceptor {
 /// The name of the coverage counter for operator reads that a stale API server answered.
 pub const STALE_READ_COVERAGE_KEY: &str = "the operator read what was true no more";
 
-/// Returns the name of the coverage counter for killing the operator just before or after a call of kind `call`.
+/// Returns the key under which fuzzing reports count this kind of operator kill, for example "the operator died before
+/// a write".
 #[must_use]
 pub fn operator_kill_coverage_key(timing: CallTiming, call: OperatorCall) -> String {
     let timing = match timing {
@@ -198,9 +199,9 @@ impl InterceptorState {
         *self.situations.entry(key).or_default() += 1;
     }
 
-    /// Counts `call` towards its object's write rate, to detect an operator that writes in a hot loop. Lease writes are
-    /// skipped, because Leases are renewed constantly. Creations are skipped, because their path names no object.
+    /// Tracks how often the operator writes each Kubernetes object, to detect hot loops.
     fn track_write_rate(&mut self, call: &OutgoingCall, call_time: Duration) {
+        // Skip creations, whose path names no object, and Leases, which are renewed constantly.
         let changes = call.to == CallDestination::Kubernetes
             && call.writes
             && !call.name.starts_with("POST ");
@@ -210,7 +211,8 @@ impl InterceptorState {
         }
     }
 
-    /// Counts `call` toward each "kill the operator at its nth call" fault. Returns the timing of any kill now due.
+    /// Counts down each scheduled operator kill that waits for this kind of call. If a countdown reaches zero, returns
+    /// whether to kill the operator before or after `call`.
     fn advance_kill_countdowns(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
@@ -242,8 +244,8 @@ impl InterceptorState {
         });
         let Some((imposed, decision)) = decided else { return InterceptDecision::Pass };
         let what = match &decision {
-            InterceptDecision::Refuse(error) => format!("refused with {}", error.code),
-            InterceptDecision::LoseAnswer => "gets no answer".to_owned(),
+            InterceptDecision::Refuse(error) => format!("refused with HTTP {} (injected fault)", error.code),
+            InterceptDecision::LoseAnswer => "gets no answer (injected fault)".to_owned(),
             _ => return decision,
         };
         if let Some(trace) = &imposed.trace {

@@ -37,7 +37,7 @@ pub use self::{
 };
 use crate::{Violation, adapter::Adapter, destructive_call::DestructiveCall};
 
-/// The namespace of a scenario that does not share its Kubernetes cluster with others.
+/// The namespace that a scenario runs in, unless several scenarios share one Kubernetes cluster.
 pub const NAMESPACE: &str = "default";
 
 /// The name of the PVC that stores backups. No other object uses this name.
@@ -47,7 +47,7 @@ pub const BACKUP_PVC_NAME: &str = "backups";
 pub enum NetworkFault {
     /// Packets are dropped: those sent to the member if `to` is true, and those sent by it if `from` is true.
     Lost { to: bool, from: bool },
-    /// Packets arrive late. This also models packet loss that retransmission hides.
+    /// Packets are delayed. This also models partial packet loss, because a retransmitted packet arrives late.
     Late,
 }
 
@@ -76,16 +76,17 @@ pub trait World: Send + Sync {
         tls: Option<&TlsClient>,
     ) -> BoxFuture<Result<Client, String>>;
 
-    /// Runs a task on the user's machine.
+    /// Runs a background task on the host, real or simulated, from which the scenario acts as the user.
     fn spawn(&self, task: BoxFuture<()>);
 
-    /// Returns how long the test harness retries one of its own Kubernetes requests before it gives up and fails the
-    /// run. In a world where injected faults cannot affect these requests, no retries are needed and this is zero.
+    /// Returns how long the harness retries its own Kubernetes requests before it fails the run. Zero if injected
+    /// faults cannot affect those requests.
     fn patience(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Returns the description of how to drive and observe a third-party operator, if one is under test.
+    /// Returns the [`Adapter`] that tells the harness how to control and observe a third-party operator. Returns `None`
+    /// if no such operator is under test.
     fn adapter(&self) -> Option<&Adapter> {
         None
     }
@@ -105,9 +106,10 @@ pub trait World: Send + Sync {
         None
     }
 
-    /// Reads the etcd status of members directly from the simulator. Returns one entry for each given pod UID, which is
-    /// `None` if that member is unreachable. Returns `None` instead of a list if this world cannot read the status
-    /// directly. The caller must then query the members over the network.
+    /// Reads the etcd status of each given pod directly from the simulator, bypassing the network.
+    ///
+    /// The list has one entry per pod UID, with `None` for an unreachable member. An environment without direct access
+    /// returns no list, and the caller must query the members over the network.
     fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }
@@ -128,11 +130,13 @@ pub trait World: Send + Sync {
         Vec::new()
     }
 
-    /// Returns invariant violations that this world detects continuously, and that periodic polling could miss.
+    /// Returns the invariant violations that the test environment has detected itself. It checks continuously, so it
+    /// catches brief violations that polling could miss.
     fn noticed(&self) -> Vec<Violation> {
         Vec::new()
     }
 
+    /// Returns the interceptor of the operator's calls, or an error if this environment has none.
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         Err(unsupported_error(""))
     }
@@ -171,7 +175,8 @@ pub trait World: Send + Sync {
         Err(unsupported_error(""))
     }
 
-    /// Drops or delays packets between the victim and its peer, or between the victim and all hosts if it has no peer.
+    /// Drops or delays the targeted member's packets. If the fault names a second member, only the link between the two
+    /// is affected.
     async fn disturb(&self, _: &ActiveFault, _: NetworkFault) -> WorldResult {
         Err(unsupported_error(""))
     }

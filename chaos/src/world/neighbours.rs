@@ -9,7 +9,7 @@ use crate::observation::ForbiddenBehavior;
 /// The namespace of the neighbours: another tenant's EtcdClusters, which share the operator with the tested cluster.
 pub const NEIGHBOUR_NAMESPACE: &str = "noisy-neighbours";
 
-/// The name prefix of the other tenant's EtcdClusters, and of [`NEIGHBOUR_NAMESPACE`].
+/// The name prefix that marks an EtcdCluster or namespace as another tenant's, rather than the one under test.
 pub const NEIGHBOUR_NAME_PREFIX: &str = "noisy-neighbour";
 
 pub(super) fn is_in_neighbour_namespace(call: &OutgoingCall) -> bool {
@@ -20,12 +20,13 @@ fn path_namespace(call: &OutgoingCall) -> Option<&str> {
     call.path.split_once("/namespaces/")?.1.split(['/', '?']).next()
 }
 
-/// Detects a write to etcd or to the tested cluster's namespace that mentions another tenant's EtcdCluster. That tenant
-/// runs no etcd members, so every write to etcd affects the tested cluster.
+/// Detects a write that the operator meant for another tenant's EtcdCluster, but sent to the cluster under test. Such a
+/// write is recognized by [`NEIGHBOUR_NAME_PREFIX`] in its body.
 pub(super) fn detect_write_for_neighbour(
     call: &OutgoingCall,
     body: &[u8],
 ) -> Option<ForbiddenBehavior> {
+    // The other tenant runs no etcd members, so every etcd call goes to the cluster under test.
     let affects_scenario =
         call.to == CallDestination::Etcd || path_namespace(call) == Some(NAMESPACE);
     let is_for_neighbour = call.writes

@@ -64,7 +64,7 @@ impl SimPods {
         self.snapshots.clone().snapshot_periodically(self.world.clone(), self.runtime.clone())
     }
 
-    /// Returns every snapshot of the member's volumes, each as `(the volume's current disk, the snapshot)`.
+    /// Returns the snapshots that the member's volumes can be rolled back to, as `(live disk, snapshot)` pairs.
     pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
         for volume in pod_volume_names(&self.world, &member.pod) {

@@ -94,7 +94,8 @@ struct RetainedVersions {
     is_empty: bool,
 }
 
-/// A sentinel row number for a key version above the compacted revision. Compaction never removes such a version.
+/// Stored in place of a row number when a key's latest version is newer than the compacted revision. Compaction never
+/// removes such a row, so its number is not needed.
 const UNCOMPACTED_ROW_MARKER: u64 = u64::MAX;
 
 impl RetainedVersions {
@@ -112,8 +113,10 @@ impl RetainedVersions {
         self.bits[at] = if is_retained { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Finds the rows at or below revision `compact_revision` that survive compaction. A row survives if it is still its key's
-    /// latest version at `revision`. To limit memory use, the file is read in passes of at most `max_keys` keys each.
+    /// Finds the rows that survive a compaction at `compact_revision`.
+    ///
+    /// A row at or below that revision survives if its key has not changed again up to `revision`. To limit memory use,
+    /// the file is read in passes of at most `max_keys` keys each.
     async fn find_in_database(
         database: &Database,
         compact_revision: i64,
@@ -158,7 +161,8 @@ impl RetainedVersions {
     }
 }
 
-/// Returns a 64-bit hash of a key. Among a billion keys, the chance of any collision is below 10%.
+/// Returns a 64-bit hash that stands in for `key` to save memory. Even among a billion keys, the chance that any two
+/// collide is below 10%.
 fn key_fingerprint(key: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     key.hash(&mut hasher);
