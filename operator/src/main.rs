@@ -318,8 +318,8 @@ async fn explain(flags: ExplainFlags) -> Result<(), Box<dyn std::error::Error>> 
 async fn infer_kube_config() -> Result<kube::Config, String> {
     kube::Config::infer().await.map_err(|failure| {
         format!(
-            "failed to find a Kubernetes cluster to connect to ({failure}): set KUBECONFIG or run \
-             in a pod"
+            "failed to find a Kubernetes cluster to connect to. Set KUBECONFIG, or run the \
+             operator in a pod. Cause: {failure}"
         )
     })
 }

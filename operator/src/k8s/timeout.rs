@@ -36,8 +36,8 @@ pub struct RequestTimedOut;
 /// The API server did not confirm a write within [`ADMISSION_TIMEOUT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the API server gave no answer within {ADMISSION_TIMEOUT:?}; it may be waiting for an \
-     unavailable admission webhook"
+    "the API server gave no answer within {ADMISSION_TIMEOUT:?}. The API server may be waiting \
+     for an unavailable admission webhook"
 )]
 pub struct WriteTimedOut;
 

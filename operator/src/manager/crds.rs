@@ -120,7 +120,7 @@ impl CrdMonitor {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
                 "the CustomResourceDefinition {name} was deleted, so Kubernetes deletes all \
-                 resources of that kind (volumes with the retentionPolicy Retain are kept)"
+                 resources of that kind. Volumes with the retentionPolicy Retain are kept"
             ),
             CrdState::Missing => format!("there is no CustomResourceDefinition {name}"),
             _ => format!(
@@ -135,14 +135,15 @@ impl CrdMonitor {
         let why = match done {
             Ok(CrdInstallOutcome::Already) => return None,
             Ok(CrdInstallOutcome::Now) => {
-                info!("{problem}; installed this release's CRD");
+                info!("{problem}. The operator has now installed this release's CRD");
                 return None;
             }
             Ok(CrdInstallOutcome::NotAllowed) => format!(
-                "{problem}; an administrator has to install this release's CRD: `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+                "{problem}. An administrator has to install this release's CRD: `operator crd | \
+                 kubectl apply --server-side --force-conflicts -f -`"
             ),
             Err(error) => {
-                format!("{problem}; failed to install the CRD: {}", error_chain_to_string(&error))
+                format!("{problem}. The operator failed to install the CRD: {}", error_chain_to_string(&error))
             }
         };
         Some(CrdProblem { why, is_missing: found == CrdState::Missing })

@@ -30,7 +30,8 @@ pub async fn fetch_operator_image(kube: &Client, namespace: &str, pod: &str) -> 
         if is_permanent {
             warn!(
                 error = why,
-                "failed to determine the operator's own image: set --agent-image to enable backups"
+                "failed to determine the operator's own image, which backup pods run. Set \
+                 --agent-image to enable backups"
             );
             return None;
         }

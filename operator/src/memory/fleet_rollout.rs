@@ -98,8 +98,8 @@ impl FleetRollout {
                 warn!(
                     namespace,
                     cluster,
-                    "a member that was restarted after an operator upgrade has not recovered from \
-                     its restart"
+                    "an operator upgrade restarted a member of this cluster, and the member has \
+                     not recovered from its restart"
                 );
             }
         }
@@ -109,8 +109,8 @@ impl FleetRollout {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "another cluster was updated earlier and is not healthy yet; see the operator's log \
-             for that cluster's name"
+            "another cluster was updated earlier and is not healthy yet. The operator's log names \
+             that cluster"
         } else if slots.len() - failures >= self.limits.width {
             "other clusters are being updated first"
         } else {

@@ -5,8 +5,8 @@
 use super::{Membership, Observed, PodView};
 use crate::{cluster::identity::ClusterIdentity, etcd::MemberStatusResponse};
 
-const FREE_PORTS_HINT: &str = "if the pods use hostNetwork, choose nodes on which ports 2379 to \
-     2381 are free";
+const FREE_PORTS_HINT: &str = "If the pods use hostNetwork, choose nodes on which ports 2379 to \
+    2381 are free";
 
 /// Checks whether the observed member list came from an unrelated etcd cluster that answers at a pod's address. If so,
 /// discards that cluster's status reports. Returns `true` if any were discarded: the caller must then reread the list.
@@ -47,7 +47,7 @@ fn discard_reports_where(
         let Some(pod) = observed.pods.get_mut(ordinal) else { continue };
         if report.as_ref().is_ok_and(|it| is_foreign(pod, it)) {
             let why = format!(
-                "a different etcd cluster answers at this pod's address; {FREE_PORTS_HINT}"
+                "a different etcd cluster answers at this pod's address. {FREE_PORTS_HINT}"
             );
             (*report, pod.trouble) = (Err(why.clone()), Some(why));
             observed.databases.remove(ordinal);
@@ -62,7 +62,7 @@ fn discard_reports_where(
 pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     let is_in_use = exit.message.contains("bind: address already in use");
-    is_in_use.then(|| format!("etcd failed to listen: address already in use; {FREE_PORTS_HINT}"))
+    is_in_use.then(|| format!("etcd failed to listen: address already in use. {FREE_PORTS_HINT}"))
 }
 
 #[cfg(test)]

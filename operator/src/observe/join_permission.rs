@@ -31,9 +31,9 @@ use crate::{
 enum JoinDenied {
     #[error(
         "the target cluster belongs to an EtcdCluster in another namespace, whose owner must \
-         approve the join: `kubectl annotate etcdcluster {target} \
-         {ALLOW_JOIN_ANNOTATION}={joiner}` (if that annotation exists, append `,{joiner}` to its \
-         value)"
+         approve the join. If the annotation in the following command is already set, the owner \
+         must append `,{joiner}` to its value instead. To approve: `kubectl annotate etcdcluster \
+         {target} {ALLOW_JOIN_ANNOTATION}={joiner}`"
     )]
     NoConsent { target: String, joiner: String },
     #[error(
@@ -43,8 +43,8 @@ enum JoinDenied {
     )]
     Forbidden,
     #[error(
-        "the operator failed to check whether the target cluster belongs to another namespace, in \
-         which case its owner must approve the join. The check will be retried"
+        "the operator failed to check whether the target cluster belongs to another namespace. \
+         Joining such a cluster needs its owner's approval. The check will be retried"
     )]
     Unchecked,
     #[error(

@@ -509,7 +509,7 @@ impl Observed {
             let cause = pod.last_exit.as_ref().filter(|_| !pod.running);
             let cause = cause.and_then(|exit| ExitCause::from_message(&exit.message));
             return match cause {
-                Some(cause) => format!("{cause}: {problem}"),
+                Some(cause) => format!("{cause}. Pod status: {problem}"),
                 None => problem.clone(),
             };
         }

@@ -62,7 +62,8 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     let stripped = || {
         format!(
             "the pod's annotation {SEED_INPUTS_ANNOTATION} was removed, probably by an admission \
-             policy. Exempt the pods named *-seed, which initialize the volumes, from that policy"
+             policy. Exempt the pods named *-seed from that policy. These pods initialize the \
+             members' volumes"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);

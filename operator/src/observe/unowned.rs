@@ -71,8 +71,8 @@ impl OtherOperatorResources {
         let way = "save the existing cluster's data with `etcdctl snapshot save` and restore that file into an \
              EtcdCluster with another name (spec.bootstrap.restore)";
         let join = format!(
-            "create an EtcdCluster with another name that joins the existing cluster \
-             (spec.bootstrap.join, endpoint http://{name}-client.{namespace}.svc:2379). \
+            "create an EtcdCluster with another name that joins the existing cluster. In its \
+             spec.bootstrap.join, use the endpoint http://{name}-client.{namespace}.svc:2379. \
              Alternatively, {way}"
         );
         match self {
@@ -223,9 +223,9 @@ fn describe_if_unowned<K: Resource<DynamicType = ()>>(
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
             "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
-             Its members may still be running unmanaged. To keep their data, use an EtcdCluster \
-             with another name to join them (spec.bootstrap.join) or to restore a snapshot \
-             (spec.bootstrap.restore)",
+             Its members may still be running unmanaged. To keep their data, join them from an \
+             EtcdCluster with another name (spec.bootstrap.join). Alternatively, restore a \
+             snapshot (spec.bootstrap.restore)",
             identity.name
         ),
         (None, None) => "an unknown owner".to_owned(),

@@ -303,8 +303,8 @@ impl Action {
             DisarmSpaceAlarm { id } => {
                 write!(
                     f,
-                    "disarm the NOSPACE alarm of member {id:x}: the database is below its quota \
-                     again"
+                    "disarm the NOSPACE alarm of member {id:x}, because the database is below its \
+                     quota again"
                 )
             }
             _ => f.write_str(self.event_reason()),

@@ -284,8 +284,8 @@ fn plan_known_membership(
     }
     if external_members::have_externals_rebootstrapped(observed, members) {
         let why = "the external members have less data than this operator's members and no longer \
-             list them as peers. They probably lost their volumes and bootstrapped again. Stop \
-             the external members, or point clients at this cluster";
+            list them as peers. The external members probably lost their volumes and bootstrapped \
+            again. Stop them, or point clients at this EtcdCluster";
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }

@@ -264,8 +264,8 @@ impl LatestBackup {
         let is_later = |than: Option<Timestamp>| than.is_none_or(|than| created >= than);
         if is_later(self.time) && is_later(self.failing.as_ref().map(|it| it.0)) {
             let why = format!(
-                "EtcdBackup {name} was deleted before it was complete; check whether a GitOps \
-                 tool prunes it"
+                "EtcdBackup {name} was deleted before it was complete. Check whether a GitOps \
+                 tool prunes EtcdBackups"
             );
             self.failing = Some((created, why));
         }

@@ -305,7 +305,8 @@ impl RestoreResolver<'_> {
             _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
             // A drill cluster has no watchers, so it needs no revision bump.
             _ if is_too_old && !self.is_drill_cluster() => Err(format!(
-                "restoring requires etcd {MIN_ETCD_VERSION_FOR_RESTORE} or later: raise spec.version"
+                "restoring requires etcd {MIN_ETCD_VERSION_FOR_RESTORE} or later. Raise \
+                 spec.version"
             )),
             source => source.map_err(RestoreSourceError::into_message),
         };
@@ -404,7 +405,7 @@ impl RestoreResolver<'_> {
             }
         };
         let Some(options) = &self.cluster.spec.backup else {
-            let why = "point-in-time recovery needs a backup store: set spec.backup.store";
+            let why = "point-in-time recovery needs a backup store. Set spec.backup.store";
             return Err(why.to_owned().into());
         };
         let backups = self.list_managed_backups().await?;
@@ -480,7 +481,7 @@ impl RestoreResolver<'_> {
         })?;
         let backup = found.ok_or_else(|| {
             let hint = missing_prefix_hint(name).filter(|_| self.cluster.is_bootstrapped());
-            let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+            let hint = hint.map_or_else(String::new, |hint| format!(". Hint: {hint}"));
             format!("there is no EtcdBackup named {name} in namespace {namespace}{hint}")
         })?;
         let spec = backup.spec;
@@ -565,7 +566,7 @@ impl RestoreResolver<'_> {
         let of_cluster = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
         let store = spec.store.or(of_cluster).ok_or_else(|| {
             format!(
-                "EtcdBackup {name} has no store in its spec or status: set spec.backup.store to \
+                "EtcdBackup {name} has no store in its spec or status. Set spec.backup.store to \
                  the store that holds the backup"
             )
         })?;
@@ -587,7 +588,7 @@ impl RestoreResolver<'_> {
     ) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
         if let Err(why) = self.desired.version.check_can_restore(made) {
-            return Err(format!("EtcdBackup {name} {why}: set spec.version to {}", why.made));
+            return Err(format!("EtcdBackup {name} {why}. Set spec.version to {}", why.made));
         }
         if status.authentication == Some(true) && !self.desired.can_operator_log_in() {
             return Err(format!("EtcdBackup {name} {CERTIFICATES_REQUIRED_MESSAGE}"));

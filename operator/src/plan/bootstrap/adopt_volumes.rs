@@ -41,7 +41,7 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
                 return Some(format!(
                     "PVC {name} does not record which member's data it holds, probably because \
                      that member had just joined. If all other PVCs of the earlier cluster still \
-                     exist, delete PVC {name}; the operator then replaces the member"
+                     exist, delete PVC {name}. The operator then replaces the member"
                 ));
             }
             None => {
@@ -58,8 +58,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
-                let why = "the earlier cluster's members used peer TLS: set spec.tls as it was in \
-                     that cluster";
+                let why = "the earlier cluster's members used peer TLS. Set spec.tls as it was in \
+                    that cluster";
                 return Some(why.to_owned());
             }
             Some(_) => {}
@@ -81,5 +81,6 @@ fn check_version_compatible(desired: &Desired, observed: &Observed) -> Option<St
     let running = RunningVersions { latest, earliest: versions.into_iter().min()? };
     let target = desired.version;
     let is_refused = running.is_minor_downgrade(target) || running.check_change_to(target).is_err();
-    is_refused.then(|| format!("the earlier cluster's members ran etcd {latest}: set spec.version to that version first"))
+    is_refused.then(|| format!("the earlier cluster's members ran etcd {latest}. Set spec.version \
+        to that version first"))
 }

@@ -24,9 +24,9 @@ const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
 /// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether
 /// the leader can reach a new learner, and any voter may become the leader, so every voter's metrics are required.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "the operator cannot read /metrics at the \
-     member's client URL, but needs the metrics to promote a learner safely. Run the member \
-     without --listen-client-http-urls";
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "The operator cannot read /metrics at \
+    that member's client URL, but needs the metrics to promote a learner safely. Run the member \
+    without --listen-client-http-urls";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
@@ -62,7 +62,7 @@ fn join_blocker(
     let EtcdVersion { major, minor, patch } = desired.version;
     if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
         return Some(format!(
-            "set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or later: with earlier releases, \
+            "set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or later. With earlier releases, \
              clients are routed to learners that cannot serve them"
         ));
     }
@@ -85,7 +85,7 @@ fn member_join_blocker(
         let ours = identity.member_name(ordinal);
         return Some(format!(
             "has the peer URL that the new member {ours} needs. If the existing member is left \
-             over from an earlier EtcdCluster with this name, run {leave}; otherwise give this \
+             over from an earlier EtcdCluster with this name, run {leave}. Otherwise give this \
              EtcdCluster another name"
         ));
     }
@@ -99,8 +99,8 @@ fn member_join_blocker(
         ));
     }
     if member.learner {
-        let why = "is a learner, and etcd allows only one at a time. Promote or remove that \
-                   learner first";
+        let why = "is a learner, and etcd allows only one learner at a time. Promote or remove \
+            that learner first";
         return Some(why.to_owned());
     }
     let JoinTargetMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
@@ -124,7 +124,8 @@ fn member_join_blocker(
     }
     if !serves_metrics {
         return Some(format!(
-            "cannot be monitored: {NEEDS_METRICS_MESSAGE}, or restore a snapshot instead of joining"
+            "cannot be monitored. {NEEDS_METRICS_MESSAGE}. Alternatively, restore a snapshot \
+             instead of joining"
         ));
     }
     version_join_blocker(desired, &report.version)
@@ -168,8 +169,8 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     let details = || host.says.values().flatten();
     let is_explicit = desired.options.quota_backend_bytes.is_some();
     if !is_explicit && details().any(|it| it.quota.is_none()) {
-        let why = "the existing members do not report their backend quota: set \
-             spec.options.quotaBackendBytes to the value that they use";
+        let why = "the existing members do not report their backend quota. Set \
+            spec.options.quotaBackendBytes to the value that they use";
         return Some(why.to_owned());
     }
     let quota = details().filter_map(|it| it.quota).max().unwrap_or_default();
@@ -178,7 +179,7 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     if ours < needed {
         return Some(format!(
             "the existing cluster's database can grow to {} MiB, but the new members' quota is {} \
-             MiB: set spec.options.quotaBackendBytes to {needed}",
+             MiB. Set spec.options.quotaBackendBytes to {needed}",
             needed >> 20,
             ours >> 20
         ));
@@ -187,7 +188,7 @@ fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<Strin
     (room < 2 * i128::from(size)).then(|| {
         let mebibytes = (required_volume_bytes(size) >> 20) + 1;
         format!(
-            "the existing database takes {} MiB, too much for the new members' volumes: set \
+            "the existing database takes {} MiB, too much for the new members' volumes. Set \
              spec.storage.size to {mebibytes}Mi or more",
             size >> 20
         )

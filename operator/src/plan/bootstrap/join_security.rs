@@ -16,22 +16,22 @@ pub(super) fn client_access_problem(
     let is_plaintext = endpoints.iter().any(|url| !url.trim().starts_with("https://"));
     let why = if host.authenticates && !host.access.is_root {
         "authentication is enabled in that cluster, and the operator has no credentials with the \
-         root role. Set spec.bootstrap.join.secretRef to a Secret with either the username and \
-         password or the client certificate of a user with that role. Alternatively, run \
+         root role. Set spec.bootstrap.join.secretRef to a Secret with the credentials of a user \
+         with that role (username and password, or a client certificate). Alternatively, run \
          `etcdctl auth disable`"
     } else if host.authenticates && !has_certificates {
         "authentication is enabled in that cluster, so the operator needs a client certificate to \
-         log in to the new members: set spec.tls.clientCertificates to true"
+         log in to the new members. Set spec.tls.clientCertificates to true"
     } else if host.access.issues_jwt == Some(true) && !issues_jwt(desired) {
         // A member with simple tokens would also register each login there as a token that anyone can guess.
         "the existing members issue JWTs, which the new members would reject. Copy the existing \
          --auth-token flag to spec.options.flags, and mount the same key in the new members"
     } else if host.access.issues_jwt == Some(false) && issues_jwt(desired) {
-        "the existing members issue simple tokens, which the new members would reject: remove \
-         auth-token from spec.options.flags until the external members have left"
+        "the existing members issue simple tokens, which the new members would reject. Remove \
+         auth-token from spec.options.flags until the existing members have left"
     } else if is_plaintext && !desired.allows_plaintext() {
-        "the existing cluster's clients connect without TLS, which the new members would reject: \
-         set spec.tls.mode to Preferred until all clients use TLS"
+        "the existing cluster's clients connect without TLS, which the new members would reject. \
+         Set spec.tls.mode to Preferred until all clients use TLS"
     } else {
         return None;
     };
@@ -57,8 +57,9 @@ pub(super) fn peer_access_problem(
         Some(url) if identity.secure_peers => {
             return Some(format!(
                 "has a peer URL without TLS ({url}), but the Secret in \
-                 spec.bootstrap.join.secretRef has peer-ca.crt. Remove peer-ca.crt and peer-ca.key \
-                 from that Secret, or switch all members' peer URLs to TLS"
+                 spec.bootstrap.join.secretRef has peer-ca.crt, which turns on peer TLS for the \
+                 new members. Remove peer-ca.crt and peer-ca.key from that Secret, or switch all \
+                 members' peer URLs to TLS"
             ));
         }
         Some(url) => {
@@ -83,8 +84,8 @@ pub(super) fn peer_access_problem(
              Also run the member without --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
-            "rejects the new members' peer certificate at {url}. Either add peer-ca.key to the \
-             Secret in spec.bootstrap.join.secretRef, or append peer.crt of Secret {} to every \
+            "rejects the new members' peer certificate at {url}. Add peer-ca.key to the Secret in \
+             spec.bootstrap.join.secretRef. Alternatively, append peer.crt of Secret {} to every \
              member's --peer-trusted-ca-file and restart the members one at a time",
             identity.ca_secret_name()
         ),

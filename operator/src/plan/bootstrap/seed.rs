@@ -102,7 +102,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
     let trouble = Some(match first.first_seeding_problem() {
-        Some(trouble) => format!("{trouble}; {progress}"),
+        Some(trouble) => format!("{trouble}. So far, {progress}"),
         None => progress,
     });
     let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
@@ -263,11 +263,12 @@ fn may_be_wrong_storage_class(class: &str, wanted: Option<&str>, why: &str) -> b
 /// alone does not help the user, because it is the same for a missing StorageClass and for a slow provisioner.
 fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<String> {
     let advice = match class.filter(|it| !it.is_empty()) {
-        Some(class) => format!("check that StorageClass {class} exists and can provision volumes"),
-        None => "it has no StorageClass, so it needs a default StorageClass or a matching PersistentVolume".to_owned(),
+        Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
+        None => "The PVC has no StorageClass, so it needs a default StorageClass or a matching \
+            PersistentVolume".to_owned(),
     };
     why.contains("unbound immediate PersistentVolumeClaims")
-        .then(|| format!("PVC {claim} is not bound yet: {advice} ({why})"))
+        .then(|| format!("PVC {claim} is not bound yet. {advice}. Scheduler message for pod {why}"))
 }
 
 #[cfg(test)]
@@ -278,7 +279,7 @@ mod tests {
     fn an_unbound_pvc_is_reported_with_its_storage_class() {
         let why = "Unschedulable: pod has unbound immediate PersistentVolumeClaims";
         let message = |class| unbound_claim_message("data-0", class, why).expect("a message");
-        let headline = "PVC data-0 is not bound yet: check that StorageClass fast exists";
+        let headline = "PVC data-0 is not bound yet. Check that StorageClass fast exists";
         assert!(message(Some("fast")).starts_with(headline));
         assert!(message(None).contains("has no StorageClass"));
         assert_eq!(unbound_claim_message("data-0", Some("fast"), "Insufficient memory"), None);

@@ -162,9 +162,9 @@ pub(in crate::plan) fn manual_repair_advice(
         (!pod.terminating && would_pod_deletion_lose_data(desired, observed, ordinal))
             .then_some((ordinal, why))
     })?;
-    let advice = advice::save_data_advice(desired, observed, ordinal);
+    let advice = advice::capitalize(&advice::save_data_advice(desired, observed, ordinal));
     let member = desired.identity.member_name(ordinal);
-    Some(Waiting::VoterUnhealthy { member, why: format!("{why}; {advice}") })
+    Some(Waiting::VoterUnhealthy { member, why: format!("{why}. {advice}") })
 }
 
 fn required_restart_reason(

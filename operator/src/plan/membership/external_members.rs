@@ -161,9 +161,10 @@ pub(in crate::plan) fn partition_advice(
         voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
     let command = approval.kubectl_command(identity);
     let message = format!(
-        "the external members ({names}) may be serving without this operator's members. Restore \
-         the network connection between the two groups. Only if you are certain that the \
-         external members will never start again, confirm their permanent loss: {command}"
+        "the external members ({names}) may be serving without this operator's members, because \
+         of a network partition. Restore the network connection between the two groups. Only if \
+         you are certain that the external members will never start again, confirm their \
+         permanent loss: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

@@ -57,7 +57,7 @@ pub(in crate::plan) fn suggested_removal_approval(
 pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
     let member = cluster.others.iter().find(|it| it.id == id)?;
     let command = removal_command(cluster, &[member]);
-    Some(format!("if this external member is permanently gone, remove it: {command}"))
+    Some(format!("If this external member is permanently gone, remove it: {command}"))
 }
 
 /// Returns the names of the external voters whose removal the user has not approved yet, and an annotation that gives

@@ -51,8 +51,8 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         None => {
             let successor = cluster.voters().map(|it| it.1.id).find(|id| *id != victim.id);
             let why = format!(
-                "the scale-down cannot remove the leader {name} yet, because no other voter is \
-                 healthy enough to take over"
+                "no voter is healthy enough to take over from the leader {name}, so the \
+                 scale-down cannot remove {name} yet"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })

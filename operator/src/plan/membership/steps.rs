@@ -82,7 +82,7 @@ fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
         (cluster.unhealthy_reason(id), external_removal::removal_advice(cluster, id)?);
     let why = format!(
         "{why}. etcd rejects new members while a voter is down, so bring this voter back. \
-         Alternatively, {advice}"
+         {advice}"
     );
     Some(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

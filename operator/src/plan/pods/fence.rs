@@ -126,7 +126,7 @@ pub(in crate::plan) fn is_any_member_fenced(desired: &Desired, observed: &Observ
 fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), String> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if member.learner {
-        return Err("it is still a learner".to_owned());
+        return Err("the member is still a learner".to_owned());
     }
     if is_config_fenced(desired, observed, ordinal) && !is_serving(observed, ordinal) {
         return Ok(());

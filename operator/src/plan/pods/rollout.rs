@@ -195,7 +195,8 @@ pub(in crate::plan) fn restart_next_outdated_member(
 fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
-        format!("the rollout of the new operator release reaches this cluster ({ahead})")
+        format!("the rollout of the new operator release reaches this cluster. The rollout is \
+            waiting because {ahead}")
     });
     ahead.or_else(|| external_members::version_change_blocker(cluster))
 }
@@ -261,7 +262,7 @@ fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let reports = cluster.observed.reports.values().flatten();
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
     let leaves = cluster.desired.version.is_later_minor_than(runs);
-    leaves.then(|| format!("Kubernetes lets the operator {what} (the request was rejected: {why})"))
+    leaves.then(|| format!("Kubernetes lets the operator {what}. The request was rejected: {why}"))
 }
 
 /// Checks that every voter is healthy, ready and caught up, as required before restarting or defragmenting a healthy

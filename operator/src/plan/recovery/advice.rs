@@ -28,8 +28,9 @@ const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serv
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
 pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
-     pod yet: the data would be deleted with it. First save the data with `etcdctl snapshot \
-     save`. If that command gets no answer, copy `member/snap/db` out of the data directory";
+    pod yet. Deleting the pod would destroy the member's data. First save the data with `etcdctl \
+    snapshot save`. If that command gets no answer, copy `member/snap/db` out of the data \
+    directory";
 
 /// Advice for the user: a message with `kubectl` commands, and the approval annotations that those commands set.
 #[derive(Default)]
@@ -54,7 +55,7 @@ pub(in crate::plan) fn quorum_loss_advice(
         if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
             advice.message =
-                format!("{steps}. A second option, which loses more data: {}", advice.message);
+                format!("{steps}. There is a second option, which loses more data. {}", capitalize(&advice.message));
         }
         return advice;
     }
@@ -68,7 +69,7 @@ pub(in crate::plan) fn quorum_loss_advice(
     // The cluster cannot be stopped until the user confirms the loss of the external members.
     if let Some(learner) = learner.filter(|_| advice.approvals.is_empty()) {
         let steps = learner_restore_advice(desired, observed, &learner);
-        advice.message = format!("{}; {steps}", advice.message);
+        advice.message = format!("{}. {}", advice.message, capitalize(&steps));
     }
     advice
 }
@@ -87,8 +88,8 @@ pub(in crate::plan) fn deleted_claim_advice(
         return Advice { message, ..Advice::default() };
     };
     let message = format!(
-        "its PVC was deleted, so the member cannot be restarted. The backup store has all of the \
-         member's writes, so restore revision {stored} with {}{}",
+        "this member's PVC was deleted, so the member cannot be restarted. The backup store has \
+         all of the member's writes, so restore revision {stored} with {}{}",
         restore.kubectl_command(&desired.identity),
         external_members_warning(&desired.identity, observed)
     );
@@ -131,8 +132,8 @@ fn prepend_remove_externals_advice(
         let command = removal.kubectl_command(identity);
         advice.message = format!(
             "first confirm the permanent loss of the external members ({names}) with {command}. \
-             Then: {}",
-            advice.message
+             Then continue as follows. {}",
+            capitalize(&advice.message)
         );
         advice.approvals.insert(0, removal);
     }
@@ -147,9 +148,10 @@ pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back: (1) save that member's data \
-         directory, (2) stop the external members permanently, (3) delete any Service that routes \
-         their client URLs to this cluster. This status condition then shows the next command",
+         log in to it. If the other voters cannot be brought back, save that member's data \
+         directory. Next, stop the external members permanently. Finally, delete any Service that \
+         routes their client URLs to this cluster. This status condition then shows the next \
+         command",
         voter.name
     );
     Some(Advice { message, ..Advice::default() })
@@ -178,13 +180,14 @@ fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<St
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
     let stored =
-        backed_up_revision(observed).map(|it| format!(" (the backup store has revision {it})"));
+        backed_up_revision(observed).map(|it| format!(" The backup store has revision {it}."));
     let stored = stored.unwrap_or_default();
     Some(format!(
         "an external member has the newest data, and the operator cannot restart it. If the other \
-         voters cannot be brought back, run `etcdctl snapshot save --endpoints={url} etcd.db`, and \
-         create an EtcdCluster with another name from that file (spec.bootstrap.restore.file). To \
-         use this cluster's volumes or backups instead{stored}, {stop}"
+         voters cannot be brought back, run `etcdctl snapshot save --endpoints={url} etcd.db`. \
+         Then create an EtcdCluster with another name from that file \
+         (spec.bootstrap.restore.file).{stored} To use this cluster's volumes or backups instead, \
+         {stop}"
     ))
 }
 
@@ -206,12 +209,13 @@ fn unresponsive_voter_advice(
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
         let command = removal.kubectl_command(identity);
         steps.push(format!(
-            "bring back the external members ({names}), or confirm that they will never start again: {command}"
+            "Bring back the external members ({names}). If you cannot, confirm that they will \
+             never start again: {command}"
         ));
         approvals.push(removal);
     }
     let role = if has_learner { "voter" } else { "member" };
-    let message = format!("no {role} with data answers yet; {}", steps.join("; "));
+    let message = format!("no {role} with data answers yet. {}", steps.join(". "));
     (!steps.is_empty()).then_some(Advice { message, approvals })
 }
 
@@ -296,17 +300,19 @@ fn advice_without_survivor(
     let learner = learner.map(|it| (it.revision, learner_restore_advice(desired, observed, it)));
     let message = match learner {
         None => format!(
-            "no member with data answers. Bring back a member's node or volume, or {from_store}{}",
+            "no member with data answers. Bring back a member's node or volume. If you cannot, \
+             {from_store}{}",
             match has_never_served(observed) {
                 true => NEVER_SERVED_HINT.to_owned(),
                 false => former_member_hint(&desired.identity, observed).unwrap_or_default(),
             }
         ),
-        Some((_, steps)) if restore.is_none() => format!("no voter with data answers; {steps}"),
+        Some((_, steps)) if restore.is_none() => format!("no voter with data answers. However, \
+            {steps}"),
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
-                "no voter with data answers. Bring one back, or {from_store}. A learner's data \
-                 can be restored instead, but is no newer. Details: {steps}"
+                "no voter with data answers. Bring one back. If you cannot, {from_store}. A \
+                 learner's data can be restored instead, but is no newer. Details: {steps}"
             )
         }
         Some((_, steps)) => format!(
@@ -338,8 +344,10 @@ fn advice_with_survivor(
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
-    let warnings = recovery_warnings(desired, observed);
-    let start = format!("{}if the other members cannot be brought back", warnings);
+    let mut start = "if the other members cannot be brought back".to_owned();
+    for warning in recovery_warnings(desired, observed).iter().rev() {
+        start = format!("{warning}. {}", capitalize(&start));
+    }
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
         (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
     {
@@ -354,18 +362,18 @@ fn advice_with_survivor(
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_archived_revision_known(observed) => {
-            " (the continuous backup may have more recent data, but its pod does not answer)"
+            ". The continuous backup may have more recent data, but its pod does not answer"
                 .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
-            format!(" (it has the same revision as the backup store, {stored})")
+            format!(". That member has the same revision as the backup store, {stored}")
         }
         (Some(revision), Some(stored)) => {
             let age = if revision > stored { "newer" } else { "older" };
-            format!(" (its revision {revision} is {age} than the backup store's {stored})")
+            format!(". Its revision {revision} is {age} than the backup store's {stored}")
         }
         (None, Some(stored)) => {
-            format!(" (its revision is unknown; the backup store has {stored})")
+            format!(". Its revision is unknown, and the backup store has revision {stored}")
         }
         (_, None) => String::new(),
     };
@@ -428,17 +436,24 @@ pub(in crate::plan) fn outage_restore_request(
     Approval { annotation: RESTORE_ANNOTATION, value }
 }
 
-fn recovery_warnings(desired: &Desired, observed: &Observed) -> String {
+/// Converts the first letter to upper case, so that `text` can follow another sentence.
+pub(in crate::plan) fn capitalize(text: &str) -> String {
+    let mut chars = text.chars();
+    let first = chars.next().map(|it| it.to_ascii_uppercase());
+    first.into_iter().chain(chars).collect()
+}
+
+fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch.map(|given| {
         format!(
-            "the annotation value {given:?} for etcd.etcd.io/recover-quorum does \
-             not match this quorum loss and is ignored; "
+            "the annotation value {given:?} for etcd.etcd.io/recover-quorum does not match this \
+             quorum loss and is ignored"
         )
     });
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
-        format!("stop the clients, because {first} accepts writes that will be lost; ")
+        format!("stop the clients, because {first} accepts writes that will be lost")
     });
     mismatch.into_iter().chain(stop).collect()
 }

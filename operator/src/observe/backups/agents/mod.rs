@@ -152,8 +152,8 @@ pub(crate) fn is_missing_etcdutl_error(message: &str) -> bool {
 fn with_etcdutl_hint(message: String) -> String {
     if is_missing_etcdutl_error(&message) {
         return format!(
-            "{NO_ETCDUTL_MESSAGE}: set spec.image to an image that includes it, such as the official \
-             etcd image ({message})"
+            "{NO_ETCDUTL_MESSAGE}. Set spec.image to an image that includes etcdutl, such as the \
+             official etcd image. Container error: {message}"
         );
     }
     message

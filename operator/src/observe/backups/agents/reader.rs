@@ -39,17 +39,18 @@ pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
 fn describe_exit(exit: &ContainerStateTerminated) -> String {
     let log = exit.message.as_deref().unwrap_or_default();
     if exit.reason.as_deref() == Some("OOMKilled") {
-        return "etcd ran out of memory: raise spec.resources.limits.memory".to_owned();
+        return "etcd ran out of memory. Raise spec.resources.limits.memory".to_owned();
     }
     if V2_KEY_LOG_PATTERNS.iter().any(|it| log.contains(it)) {
-        return "the data contains v2 API keys, which etcd 3.6 and later reject: set spec.version to a \
-             3.5 release"
+        return "the data contains v2 API keys, which etcd 3.6 and later reject. Set spec.version \
+            to a 3.5 release"
             .to_owned();
     }
     let known = ExitCause::from_message(log).map(|it| it.to_string());
     known.or_else(|| log.lines().find_map(parse_fatal_log_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
-        format!("etcd exited with code {code}: see the log of the container {ETCD_CONTAINER} in the restore pod")
+        format!("etcd exited with code {code}. See the log of the container {ETCD_CONTAINER} in \
+            the restore pod")
     })
 }
 
