@@ -26,7 +26,8 @@ type SecondsPerScalingStep = [f64; SCALING_STEP_SIZES.len()];
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
 pub struct ByHandOptions {
-    /// The kubectl and etcdctl script to compare with. It gets --context as $CONTEXT and --namespace as $NAMESPACE.
+    /// The script that scales etcd with kubectl and etcdctl. The values of --context and --namespace are passed to it
+    /// in $CONTEXT and $NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
     pub script: PathBuf,
     /// The etcd version.
@@ -63,7 +64,7 @@ pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>
         operator.push(seconds.map_err(|error| format!("scale with the operator: {error}"))?);
         let (seconds, path) = (time_scaling_by_script(options), options.script.display());
         script.push(seconds.map_err(|error| format!("scale with the script {path}: {error}"))?);
-        println!("round {round} of {} done", options.rounds);
+        println!("finished benchmark round {round} of {}", options.rounds);
     }
     println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");
     let print_row = |label: &str, seconds: &dyn Fn(&SecondsPerScalingStep) -> f64| {
@@ -100,7 +101,7 @@ fn time_scaling_by_operator(
         None => seconds
             .first_chunk()
             .copied()
-            .ok_or_else(|| "the scenario ended before every scaling step was timed".into()),
+            .ok_or_else(|| "walk.scenario ended without running all scaling steps".into()),
     }
 }
 
@@ -126,8 +127,9 @@ fn time_scaling_by_script(
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
         format!(
-            "the script must succeed and print one `SIZE SECONDS` line for each of the {} scaling \
-             steps. It printed {text:?} and ended with {}",
+            "the script must succeed and print one line for each of the {} scaling steps, with \
+             the member count and the seconds taken (such as `3 4.2`). It printed {text:?} and \
+             ended with {}",
             count, output.status
         )
         .into()

@@ -17,7 +17,8 @@ use operator::api::{EtcdCluster, Phase};
 use serde_json::json;
 use tokio::time::Instant;
 
-/// How many clusters share a namespace. Kept realistically low, because controllers scan a whole namespace at a time.
+/// How many clusters share a namespace. Controllers scan a whole namespace at a time, so an unrealistically large
+/// number would distort the results.
 const CLUSTERS_PER_NAMESPACE: usize = 20;
 /// How many clusters are created at the same time. The limit lets a control plane on one CPU core keep up.
 const MAX_CONCURRENT_LAUNCHES: usize = 50;
@@ -47,7 +48,7 @@ impl Fleet {
         Self { client, count, members, backups: false }
     }
 
-    /// Sets whether each cluster has a backup schedule and a drill schedule.
+    /// Sets whether each cluster has scheduled backups and scheduled restore tests (drills).
     #[must_use]
     pub fn with_backups(self, backups: bool) -> Self {
         Self { backups, ..self }

@@ -49,7 +49,8 @@ impl ScalingCurve {
     }
 }
 
-/// Measures the curves in `only` (all if empty), prints them and writes them to `folder` as JSON.
+/// Runs the growth benchmark for each quantity in `only`, or for all quantities if `only` is empty. Prints the results
+/// and writes them to `folder` as JSON.
 ///
 /// # Errors
 ///

@@ -21,7 +21,7 @@ use crate::{
     fleet::Fleet,
 };
 
-/// How many etcd members the benchmark plans for each simulated node. A node can hold more.
+/// The benchmark creates one simulated node for this many etcd members. This is not a limit on a node's capacity.
 const MEMBERS_PER_NODE: usize = 60;
 /// How many IP addresses to reserve in addition to those of members and nodes. The API server, the operator and the
 /// user need some. The rest are spares, which are needed because a released address is not reused immediately.
@@ -36,7 +36,7 @@ pub struct IdleOptions {
     /// The number of members in each cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
     pub members: u32,
-    /// How long the clusters stay idle, in minutes: simulated time, or real time for the `served` command.
+    /// How many minutes the clusters stay idle. `report idle` uses simulated time, and `report served` uses real time.
     #[arg(long, default_value_t = 60)]
     pub minutes: u64,
     /// Give each cluster a backup schedule and a drill (restore test) schedule, neither of which is due during the run.
@@ -50,7 +50,7 @@ pub struct IdleOptions {
 
 fn parse_cluster_count(text: &str) -> Result<usize, String> {
     let number = text.parse::<usize>().map_err(|error| error.to_string())?;
-    (number > 0).then_some(number).ok_or_else(|| "at least one cluster is required".to_owned())
+    (number > 0).then_some(number).ok_or_else(|| "--clusters must be at least 1".to_owned())
 }
 
 impl IdleOptions {

@@ -42,17 +42,17 @@ impl PerformanceTargetResult {
         let sign = if self.more_is_better { '≥' } else { '≤' };
         let target = format!("{sign} {}", format_number(self.target));
         let (what, measured) = (self.what, format_number(self.measured));
-        format!("{what:<58} {measured:>10} {target:>12}")
+        format!("{what:<60} {measured:>10} {target:>12}")
     }
 }
 
-/// Measures each performance target and prints the result beside it. Also writes the results to the file `json`.
+/// Runs the benchmarks and prints each result next to its target. Also writes the results to `json`, if given.
 ///
 /// # Errors
 ///
 /// Fails if a measurement fails or the file cannot be written.
 pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
-    println!("{:<58} {:>10} {:>12}", "", "measured", "target");
+    println!("{:<60} {:>10} {:>12}", "", "measured", "target");
     let mut rows = Vec::new();
     for measure in [
         measure_idle_simulation_speed,
@@ -74,7 +74,7 @@ pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
 fn measure_idle_simulation_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> {
     let hour = IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 1, backups: false };
     let took = measure_in_subprocess(hour)?;
-    let what = "simulated seconds per CPU second, 3 idle members";
+    let what = "simulated seconds per CPU second (idle 3-member cluster)";
     Ok(vec![PerformanceTargetResult::at_least(what, 10_000.0, 3600.0 / took.idle_core_s)])
 }
 
@@ -86,7 +86,7 @@ fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> 
     let of_five = all.filter(|(_, scenario)| scenario.cluster.size == 5);
     let (simulated_five, core_five) = run_scenarios(of_five.take(FUZZ_RUN_COUNT / 3));
     let speed = simulated_five.as_secs_f64() / core_five.as_secs_f64();
-    let what = "simulated seconds per CPU second, 5 members, all faults";
+    let what = "simulated seconds per CPU second (5 members, under faults)";
     Ok(vec![
         PerformanceTargetResult::at_least(what, 2_000.0, speed),
         PerformanceTargetResult::at_least("fault scenarios per CPU minute", 300.0, runs),
@@ -114,7 +114,7 @@ fn measure_model_checker() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error
     };
     let (found, took) = measure_cpu_time(|| search(&bounds, &plan, &mut |_| {}));
     let rate = found.progress.states as f64 / took.as_secs_f64();
-    let what = "model checker states per CPU second";
+    let what = "states explored by the model checker per CPU second";
     Ok(vec![PerformanceTargetResult::at_least(what, 1_000_000.0, rate)])
 }
 
@@ -124,11 +124,11 @@ fn measure_idle_fleet() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> 
     let took = measure_in_subprocess(fleet)?;
     let writes = took.writes as f64 / 10.0;
     println!(
-        "1 000 idle clusters: a spec edit is reconciled in {:.0} ms (p50), {:.0} ms (p99)",
+        "1000 idle clusters: a spec edit is reconciled in {:.0} ms (p50), {:.0} ms (p99)",
         quantile(&took.answers_ms, 0.5),
         quantile(&took.answers_ms, 0.99)
     );
-    let what = "writes to the API server per minute, 1 000 idle clusters";
+    let what = "operator API writes per minute with 1000 idle clusters";
     Ok(vec![PerformanceTargetResult::at_most(what, 0.0, writes)])
 }
 

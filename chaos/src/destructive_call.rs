@@ -15,7 +15,8 @@ pub struct DestructiveCall {
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
     pub act: CallEffect,
-    /// The members and volumes that held the data just before the call. Empty for `Disturbs` and `TouchesStranger`.
+    /// The members and volumes that held the cluster's data just before the call. Empty if the call only ignored a
+    /// user's restriction (`Disturbs`) or changed an unowned object (`TouchesStranger`).
     pub before: DataPlacement,
 }
 
@@ -60,7 +61,7 @@ pub struct VolumeState {
     pub claim: String,
     /// Whether a member can still start on the volume. True if the PVC exists and a node can mount the volume.
     pub in_reach: bool,
-    /// Whether the PVC was deleted, so that the volume lasts only as long as its pod.
+    /// Whether the PVC has been deleted. If so, the volume is lost as soon as the pod that uses it is gone.
     pub going: bool,
     /// The data directories on the volume from which a member could start.
     pub data: Vec<MemberData>,
@@ -77,7 +78,7 @@ pub struct MemberData {
 }
 
 impl DataPlacement {
-    /// Returns the IDs of the voters whose data is on a usable volume, whether or not they are running. If the
+    /// Returns the IDs of the voters that still have data on a usable volume, including voters that are down. If the
     /// membership is unknown, every member counts as a voter.
     #[must_use]
     pub fn voters_with_data(&self) -> BTreeSet<u64> {

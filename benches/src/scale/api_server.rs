@@ -1,7 +1,7 @@
 //! A stand-in for the Kubernetes API server, with only what the operator uses, over plain HTTP.
 //!
-//! It does not validate objects, add defaults or track field managers. Server-side apply is treated as a merge patch,
-//! except that it replaces a status.
+//! It does not validate objects, add defaults or track field managers. A server-side apply to the `status` subresource
+//! replaces the whole status. Any other apply is treated as a merge patch.
 
 use std::{collections::BTreeMap, convert::Infallible, io, sync::Arc, time::Duration};
 
@@ -238,10 +238,11 @@ fn update(
     Ok(store.put(&request.resource, after))
 }
 
-/// Returns one page of a list response. The continue token holds the last key returned and the resource version of the
-/// first page. A watch that starts from that version misses no change made between pages.
+/// Returns one page of a list response. Every page reports the resource version of the first page, so a watch that
+/// starts from that version also sees the changes made between pages.
 fn list(store: &Store, request: &ApiRequest) -> String {
     let (prefix, current) = (request.key_prefix(), store.version().to_string());
+    // The token is `VERSION:KEY`: the first page's resource version and the last key returned.
     let token = request.parameter("continue").split_once(':');
     let (version, last_key) = token.unwrap_or((current.as_str(), prefix.as_str()));
     let limit = request.parameter("limit").parse().unwrap_or(usize::MAX);

@@ -1,7 +1,7 @@
 //! Measures an operator process with thousands of clusters, against stand-ins for Kubernetes and etcd.
 //!
-//! Invariants: figures are printed only if every cluster and user is ready before and after the rest period. Progress
-//! goes to standard error, and figures to standard output.
+//! Results are printed only if every EtcdCluster and EtcdUser is ready both before and after the idle period. Progress
+//! goes to standard error, and results go to standard output.
 
 mod api_server;
 mod members;
@@ -27,17 +27,19 @@ use world::{ClusterIndex, SharedWorld};
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The operator counts as idle only after it has made no API write for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
-/// The operator still counts as idle with this many queued reconciles, because periodic checks keep being queued.
-/// The value is one second's worth of those checks.
+/// The longest work queue at which the operator counts as idle. The limit is not zero, because even an idle operator
+/// reconciles each cluster periodically. It queues about this many reconciles per second.
 const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
-/// The run fails if clusters are unready and the operator writes nothing for this long. Exceeds its longest backoff.
+/// How long to wait for the operator's next API write while it still has work to do. After that, the benchmark fails.
+/// The timeout is longer than the operator's longest retry backoff.
 const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
 /// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`EDIT_INTERVAL`],
 /// whether or not the operator has responded to the earlier ones.
 const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
-/// The step between the indexes of consecutively edited clusters. A prime, to spread the edits across namespaces.
+/// How far to advance in the list of healthy clusters after each spec edit, wrapping around at the end. A large prime
+/// spreads the edits across namespaces.
 const EDITED_CLUSTER_INDEX_STEP: usize = 7919;
 const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
 
@@ -50,7 +52,7 @@ pub struct ScaleOptions {
     /// The numbers of clusters to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "1000,10000", value_parser = value_parser!(u32).range(10..=100_000))]
     clusters: Vec<u32>,
-    /// How many seconds to measure the idle operator. Allow enough time for one periodic check of every cluster.
+    /// How many seconds to measure the idle operator. Allow enough time for it to reconcile every cluster once.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = value_parser!(u64).range(1..=86_400))]
     rest: u64,
 }
@@ -121,13 +123,13 @@ impl BenchmarkRun {
         self.measure_edits_during_outage().await
     }
 
-    /// Returns whether all clusters and users are ready, and a description of how many are.
+    /// Returns whether all EtcdClusters and EtcdUsers are ready, and a progress message with the counts.
     fn readiness(&self) -> (bool, String) {
         let (world, all) = (self.world.lock(), self.clusters as usize);
         let all_users = all * workloads::ETCD_USER_NAMES.len();
         let (clusters, users) = (world.count_ready("etcdclusters"), world.count_ready("etcdusers"));
         let summary =
-            format!("{clusters} of {all} clusters and {users} of {all_users} users are ready");
+            format!("{clusters} of {all} clusters and {users} of {all_users} EtcdUsers are ready");
         (clusters == all && users == all_users, summary)
     }
 
@@ -215,8 +217,8 @@ impl BenchmarkRun {
             [50, 99, 100].map(|percent| latencies[(EDIT_COUNT * percent).div_ceil(100) - 1]);
         let (_, summary) = self.readiness();
         println!(
-            "  time from a spec edit to the operator's first write, with 10% of the clusters \
-             unresponsive ({EDIT_COUNT} edits):"
+            "  edited healthy clusters {EDIT_COUNT} times while 10% of the clusters were \
+             unresponsive. Time from an edit to the operator's first API write:"
         );
         println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} edits took over 1 s");
         println!("    peak memory was {:.0} MiB. After the edits, {summary}", self.operator.memory_mib("VmHWM:")?);
@@ -235,8 +237,8 @@ impl BenchmarkRun {
     }
 }
 
-/// Prints the API requests of the idle period. `total` comes from the operator's metrics. Each count is multiplied by
-/// `scale` to get the requests per five minutes.
+/// Prints how many API requests the idle operator makes per five minutes. `total` is the request count from the
+/// operator's metrics. `scale` is five minutes divided by the length of the measurement.
 fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clusters: f64) {
     let count = |part: &str| {
         let matching = by_kind.iter().filter(|(kind, _)| kind.contains(part));
@@ -246,8 +248,8 @@ fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clust
     let others = (total - leases - watches).max(0.0);
     println!("  API requests in five minutes: {total:.0} ({:.3} per cluster)", total / clusters);
     println!(
-        "    {leases:.0} Lease requests, {watches:.0} watch renewals, {others:.0} other requests \
-         ({:.3} other requests per cluster)",
+        "    API requests by type: {leases:.0} for Leases, {watches:.0} to renew watches, \
+         {others:.0} for everything else ({:.3} per cluster)",
         others / clusters
     );
     eprintln!("API requests during the idle period: {}", format_request_counts(by_kind));

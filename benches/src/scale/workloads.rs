@@ -1,4 +1,5 @@
-//! Creates the clusters as already bootstrapped, and stands in for the StatefulSet controller and the kubelet.
+//! Creates the benchmark's EtcdClusters, and mocks the StatefulSet controller and the kubelet. Each cluster starts with
+//! the status and PVCs of a running cluster, so the operator does not have to bootstrap it.
 
 use operator::{api::version::DEFAULT_VERSION, cluster::identity::ClusterIdentity};
 use serde_json::{Value, json};

@@ -67,7 +67,7 @@ pub(super) struct World {
     pub(super) requests: BTreeMap<String, u64>,
     /// When the operator last wrote anything other than its Lease.
     pub(super) last_write: Option<Instant>,
-    /// When each spec edit was made, for the edits that the operator has not yet responded to with a write.
+    /// The times of the pending spec edits, by cluster. An edit is pending until the operator responds with a write.
     pub(super) open_edits: BTreeMap<ClusterIndex, Vec<Instant>>,
     pub(super) edit_latencies: Vec<Duration>,
 }

@@ -31,7 +31,8 @@ pub struct Expression {
 pub struct EvaluationSummary {
     /// The most recent value or evaluation error.
     pub last: Option<Result<String, String>>,
-    /// Whether the expression ever returned something other than `false`, 0 or an empty string.
+    /// Whether the expression has ever returned a value other than `false`, 0 or `""`. If not, it may be reading the
+    /// wrong field.
     pub has_said: bool,
 }
 
@@ -50,7 +51,7 @@ impl TryFrom<String> for Expression {
 }
 
 impl Expression {
-    /// Evaluates the expression on a cluster resource as an integer.
+    /// Evaluates the expression on the cluster resource `object`. Returns `None` on an error or a non-integer result.
     pub fn eval_int(&self, object: &Value) -> Option<i64> {
         self.evaluate(&[("object", object)], "an integer", |value| match value {
             Cel::Int(number) => Some(*number),
@@ -99,8 +100,8 @@ impl Expression {
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value = value.and_then(|it| {
             let actual = it.type_of();
-            convert(&it).ok_or_else(|| format!("expected the expression to return {expected}, but \
-                                                got type {actual}"))
+            convert(&it).ok_or_else(|| format!("the CEL expression must return {expected}, but \
+                                                returned a value of type {actual}"))
         });
         let mut summary = self.summary.lock();
         summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());

@@ -77,8 +77,8 @@ impl Adapter {
             let subject = if key == "pods" { "pod" } else { "object" };
             if !expression.references_variable(subject) {
                 return Err(format!(
-                    "the expression in {key} does not reference `{subject}`. To read a field, \
-                     write {subject}.FIELD"
+                    "the CEL expression in {key} does not reference `{subject}`, the variable \
+                     that holds the Kubernetes resource. To read a field, write {subject}.FIELD"
                 ));
             }
         }
@@ -88,8 +88,8 @@ impl Adapter {
                 let name = change.name();
                 return Err(format!(
                     "the adapter defines change.{name} without read.{name}, so the harness cannot \
-                     check that the change took effect. Add a read.{name} expression to the \
-                     adapter file"
+                     check that a change to the cluster's {name} took effect. Add a read.{name} \
+                     expression to the adapter file"
                 ));
             }
         }
@@ -106,11 +106,11 @@ fn check_placeholders(
     if let Some(unknown) = placeholder_names(text).find(|it| !known.contains(it)) {
         let known = known.join(", ");
         return Err(format!(
-            "{key} uses the unknown placeholder ${{{unknown}}}. Use one of: {known}"
+            "the `{key}` template uses the unknown placeholder ${{{unknown}}}. Use one of: {known}"
         ));
     }
     match needed.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {
-        Some(missing) => Err(format!("{key} must contain the placeholder ${{{missing}}}")),
+        Some(missing) => Err(format!("the `{key}` template must contain the placeholder ${{{missing}}}")),
         None => Ok(()),
     }
 }
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn errors_name_the_mistake() {
         let long = format!("{}object{}", "(".repeat(300), ")".repeat(300));
-        let unknown = "create uses the unknown placeholder ${replicas}";
+        let unknown = "the `create` template uses the unknown placeholder ${replicas}";
         for (right, wrong, named) in [
             ("pods:", "pod:", "unknown field `pod`"),
             ("size: ${size}", "size: ${replicas}", unknown),

@@ -129,14 +129,16 @@ impl Adapter {
     }
 }
 
-/// Returns the API version and kind of the adapter's cluster resource, or of `EtcdCluster` without an adapter.
+/// Returns the API version and kind of the custom resource that describes an etcd cluster. If `adapter` is `None`, that
+/// is this project's `EtcdCluster`.
 #[must_use]
 pub fn cluster_kind(adapter: Option<&Adapter>) -> (&str, &str) {
     let kind = adapter.map(|it| (it.cluster.api_version.as_str(), it.cluster.kind.as_str()));
     kind.unwrap_or(("etcd.etcd.io/v1alpha1", "EtcdCluster"))
 }
 
-/// Returns the [`ApiResource`] of the adapter's cluster resource, or of `EtcdCluster` without an adapter.
+/// Returns the [`ApiResource`] of the custom resource that describes an etcd cluster. If `adapter` is `None`, that is
+/// this project's `EtcdCluster`.
 #[must_use]
 pub fn cluster_api_resource(adapter: Option<&Adapter>) -> ApiResource {
     let (api_version, kind) = cluster_kind(adapter);

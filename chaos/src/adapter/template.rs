@@ -1,4 +1,5 @@
-//! JSON templates with `${placeholders}`. A string that consists of one placeholder takes the type of its value.
+//! JSON templates with `${placeholders}`. With a size of 3, `"n${size}"` becomes the string `"n3"`. A placeholder on
+//! its own keeps the value's type, so `"${size}"` becomes the number `3`.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};

@@ -1,6 +1,6 @@
 //! Faults of shared infrastructure: DNS, the image registry, the backup store, etcd elections and GitOps pruning.
 //!
-//! Invariant: each fault is temporary and causes no permanent damage by itself.
+//! Invariant: each fault ends after its duration, and does not directly cause permanent damage.
 
 use std::sync::{
     Arc,

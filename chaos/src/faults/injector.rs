@@ -13,8 +13,8 @@ use crate::{
     world::{ActiveFault, WorldOperationError, WorldResult},
 };
 
-/// How long the operator may still have outdated information after a fault ends. Its watches take up to 8 s to
-/// reconnect. The rest is for its next poll of etcd, which is slow if some members do not respond.
+/// How long the operator may need to catch up after a fault ends. This allows up to 8 s to reconnect its watches, plus
+/// time for one poll of etcd. The poll is slow if some members do not respond.
 const OPERATOR_RECOVERY_PERIOD: Duration = Duration::from_secs(15);
 
 pub struct FaultInjector {
@@ -22,7 +22,7 @@ pub struct FaultInjector {
     namespace: String,
     /// The active faults that still have to be undone, oldest first.
     active_faults: Mutex<Vec<(Fault, Arc<ActiveFault>)>>,
-    /// The operator's caches may be stale until this time, because a fault that impaired it ended recently.
+    /// The time until which the operator's caches may still be stale after a recent operator or API server fault.
     stale_until: Mutex<Duration>,
     /// The number of faults started so far, by kind.
     counts: Mutex<BTreeMap<String, u64>>,
@@ -79,7 +79,7 @@ impl FaultInjector {
         result.map_err(|failed| self.add_error_context(failed, &fault))
     }
 
-    /// Ends `fault` on `victim` by undoing its effects, or by cancelling it if it still waits for an operator call.
+    /// Ends `fault` on `victim` and undoes its effects. A scheduled operator kill that has not fired yet is cancelled.
     ///
     /// # Errors
     /// Fails if the fault cannot be undone. The fault then stays active.

@@ -81,7 +81,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-/// Calls `change` on each disk of the targeted member. Calls `undo` when the fault ends, even if the pod is gone.
+/// Calls `change` on each disk of the targeted member. When the fault ends, calls `undo` on the same disks, even if the
+/// member's pod has been deleted by then.
 fn alter_disks_during_fault(it: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
     let disks = it.pods()?.disks_of_pod(&it.victim);
     disks.iter().for_each(change);

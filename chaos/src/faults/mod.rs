@@ -51,25 +51,30 @@ pub struct FaultDefinition {
     /// `<duration>`, `<nth> <call>` (the operator call that triggers the fault), `<peer>` (the member at the other end
     /// of a network link), and `<delay>` and `<factor>` (how strong the fault is).
     pub words: &'static str,
-    /// The fault's former scenario syntax, still accepted. If set, it determines the fault's name and random seed.
+    /// The fault's previous syntax, which scenario files may still use. The fault's name and random seed are derived
+    /// from this text, so that rewording `words` changes neither.
     pub older_words: Option<&'static str>,
     /// The fault's help text, which says what the fault does and which real-world event it simulates.
     pub cause: &'static str,
     pub place: FaultLocation,
-    /// The probability that a generated scenario enables this kind of fault. Low if it would overshadow other faults.
+    /// The probability that a generated scenario enables this kind of fault. Use a low value for a fault that hides the
+    /// effects of other faults.
     pub odds: f64,
-    /// Whether soak runs and scripted fuzzing may pick this fault at random. Unscripted fuzzing ignores this flag.
+    /// Whether soak runs and the fuzzer's `scripted` generator may pick this fault at random. That generator adds
+    /// faults to a built-in sequence of user actions. The fully random `unscripted` generator ignores this flag.
     pub is_drawn: bool,
-    /// Whether the fault destroys data permanently. A node fault only destroys the data on that node's local disks.
+    /// Whether the fault can destroy data permanently. For example, removing a node destroys data only if the data is
+    /// on the node's local disks.
     pub destroys_data: bool,
     /// The kind of data damage that the fault causes, if any. Invariants that this damage can break are turned off.
     pub damage: Option<DamageKind>,
     /// Whether simulating the fault takes much CPU time. Scenario generators give such a fault a short duration.
     pub is_expensive: bool,
-    /// Whether the fault can hit this member right now. A fault that targets no member gets `FaultVictim::default()`.
+    /// Checks whether the fault can be injected right now. The last argument is the targeted member, or
+    /// `FaultVictim::default()` if the fault does not target a member.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Returns the name of a situation that fuzzing should reach with this fault, such as a stale read, or `None` if
-    /// there is none. The name is used to track coverage. The argument is the operator call that triggers the fault.
+    /// Returns the fuzzing coverage key that this fault should hit, if any. A coverage key names an event, such as a
+    /// stale read. The argument is the operator call that triggers the fault.
     pub meets: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. The function must register its undo steps before it breaks anything.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
@@ -111,7 +116,8 @@ fn ready_future(done: WorldResult) -> BoxFuture<'static, WorldResult> {
 }
 
 impl FaultDefinition {
-    /// Returns the fault's name in reports: `older_words` if set, otherwise `words`, without the placeholders.
+    /// Returns the name that reports use for this fault, such as `kill` for `kill <member>`. If the syntax has been
+    /// reworded, the name still comes from the previous syntax.
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.older_or_current_syntax().replace("its <nth> <call>", "a call");
@@ -226,7 +232,7 @@ impl Fault {
         self.definition.has_placeholder("<delay>").then_some(self.delay)
     }
 
-    /// Whether `other` is the same kind of fault with the same delay and factor.
+    /// Whether `other` is the same kind of fault, with the same added latency and the same traffic multiplier.
     #[must_use]
     pub fn has_same_kind_and_strength(&self, other: &Self) -> bool {
         (self.definition, self.delay, self.factor) == (other.definition, other.delay, other.factor)
@@ -256,23 +262,27 @@ impl Fault {
         Self { lasts: self.duration().map_or(self.lasts, |_| span), ..self }
     }
 
-    /// Returns a copy that fires on the operator's `nth` `call`. A fault that no call triggers is returned unchanged.
+    /// Sets the operator call that triggers the fault, such as the third write. Has no effect if the fault's syntax has
+    /// no `<call>` parameter.
     #[must_use]
     pub fn with_trigger_call(self, nth: u32, call: OperatorCall) -> Self {
         Self { call: self.trigger_call().map_or(self.call, |_| (nth, call)), ..self }
     }
 
-    /// Whether the fault can hit any member or backup object, and picks one when it starts. If none exists, the run
-    /// does not fail. A scheduled fault then waits for a target, and an immediate fault is reported as untested.
+    /// Whether the scenario leaves it to the harness to choose which member or backup object the fault hits.
+    ///
+    /// Finding no target for such a fault does not fail the run. A scheduled fault waits until there is a target. An
+    /// immediate fault is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)
             || self.definition.damage == Some(DamageKind::StoreObject)
     }
 
-    /// Derives the random seed for the `nth` injection of this kind of fault from `run_seed`. The seed does
-    /// not depend on time or on other kinds of fault. So when steps are removed to minimize a failing scenario, the
-    /// fault usually still makes the same random choices.
+    /// Derives the random seed for the `nth` injection of this kind of fault.
+    ///
+    /// The seed depends only on `run_seed`, the kind and `nth`. The fault therefore usually makes the same random
+    /// choices after other steps are removed to shrink a failing scenario.
     pub fn derive_seed(&self, run_seed: Seed, nth: u64) -> Seed {
         run_seed.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
     }
@@ -285,7 +295,8 @@ impl Fault {
     }
 }
 
-/// Formats the fault as a line of a scenario. `{:#}` uses the former syntax, on which saved trace hashes depend.
+/// Formats the fault as a line of a scenario file. `{:#}` prefers [`FaultDefinition::older_words`]. Traces use that
+/// form, so that rewording a fault does not change the hashes of saved traces.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;

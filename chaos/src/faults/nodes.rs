@@ -1,7 +1,7 @@
 //! Faults of Kubernetes nodes.
 //!
-//! Invariant: when a temporary fault ends, each zone has as many nodes as before. Ending the fault does not bring back
-//! the pods that ran on the affected node.
+//! Invariant: when a temporary fault ends, the node is restored or replaced, so each zone keeps its number of nodes.
+//! The fault does not recreate the pods that ran on the node.
 
 use std::collections::BTreeMap;
 
@@ -42,8 +42,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "keep the mounted files of <member> stale for <duration>",
         older_words: Some("leave old files with <member> for <duration>"),
-        cause: "stops updates to the files mounted in the member's pod, as when the kubelet's \
-                watch of Secrets is stuck",
+        cause: "stops updates to the files mounted in the member's pod (such as TLS \
+                certificates), as when the kubelet's watch of Secrets is stuck",
         begin: |it| it.world.power(it, NodePowerState::OldFiles),
         ..NODE_FAULT_DEFAULTS
     },

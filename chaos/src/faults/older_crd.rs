@@ -1,7 +1,7 @@
 //! Replaces the EtcdCluster CRD with a random older revision, so that the API server prunes the newer fields.
 //!
-//! When the fault ends, the current CRD is applied again. The simulated user then follows the manual and resets the
-//! pruned spec fields to their values from before the fault. This discards any edits made to them during the fault.
+//! When the fault ends, the current CRD is applied again. The pruned spec fields are then reset to their values from
+//! before the fault, as the documentation tells users to do. Edits made to those fields during the fault are lost.
 
 use std::sync::Arc;
 
@@ -22,8 +22,8 @@ use crate::{
 const CRD_NAME: &str = "etcdclusters.etcd.etcd.io";
 const PRESERVE_UNKNOWN_FIELDS_KEY: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// The fields that older revisions of `etcdcluster-crd.yaml` lack. The API server prunes these fields while such a
-/// revision is installed. A revision lacks the fields in its own entry and those in all later entries. Fields that
+/// The fields that the API server prunes while an older revision of `etcdcluster-crd.yaml` is installed. An entry `(n,
+/// fields)` means that revision `n` and all earlier revisions lack `fields`. Fields that
 /// `x-kubernetes-preserve-unknown-fields` protects from pruning are not listed.
 const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (4, &["spec.podTemplate.securityContext"]),
@@ -184,7 +184,8 @@ async fn restore_pruned_fields(
     Ok(())
 }
 
-/// Returns a merge patch for `current` that restores the spec fields pruned by CRD `revision` from `before`.
+/// Returns a merge patch that restores the spec fields that `current` lost while CRD `revision` was installed. The
+/// values are copied from `before`. Returns `None` if there is nothing to restore.
 fn pruned_fields_patch(before: &Value, current: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
     for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {

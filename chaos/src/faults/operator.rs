@@ -16,7 +16,8 @@ use crate::{
     world::{ActiveFault, WorldResult, operator_kill_coverage_key, unsupported_error},
 };
 
-/// How long a killed simulated host stays on the network, so that its peers can see their connections close.
+/// The delay between killing a host's process and removing the host from the simulated network. It gives the peers time
+/// to see their connections close.
 const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
 const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
@@ -53,8 +54,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "run a second operator of another version for <duration>",
         older_words: Some("run an operator of another build beside ours for <duration>"),
-        cause: "starts a second operator that acts as a different version, such as one left \
-                running on a developer's laptop or in another installation",
+        cause: "starts a second operator that imitates a different operator version. This \
+                simulates an operator left running on a developer's laptop or in another \
+                installation",
         odds: 0.05,
         begin: |it| ready_future(run_second_operator(it, Some(Arc::new(OlderOperatorInterceptor)))),
         ..OPERATOR_FAULT_DEFAULTS

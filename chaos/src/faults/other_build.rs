@@ -1,8 +1,8 @@
 //! Makes a second instance of this operator look like an older operator version, by rewriting its API traffic.
 //!
-//! When the second instance writes a pod template, the template is altered and its version annotation is lowered. When
-//! that instance reads the template back, both changes are reversed, so it sees exactly what it wrote. Templates
-//! written by the main operator look to it like the work of a newer version.
+//! Each pod template that the second instance writes is altered, and its version annotation is lowered. Each template
+//! that the instance reads gets the opposite changes. The instance therefore sees its own templates unchanged, while
+//! the main operator's templates appear to come from a newer version.
 //!
 //! Invariant: only StatefulSets and pods are rewritten.
 
@@ -48,7 +48,7 @@ impl Interceptor for OlderOperatorInterceptor {
     }
 }
 
-/// Whether `call` is a request for StatefulSets or pods, the only objects that differ between operator versions.
+/// Whether `call` is a Kubernetes API request for StatefulSets or pods.
 fn is_pod_or_stateful_set_call(call: &OutgoingCall) -> bool {
     let resource = call.name.split(' ').next_back();
     call.to == CallDestination::Kubernetes && matches!(resource, Some("statefulsets" | "pods"))
@@ -70,7 +70,8 @@ fn rewrite_body(call: &OutgoingCall, direction: RewriteDirection, body: &[u8]) -
     Some(json.to_string().into())
 }
 
-/// On a write, alters a pod or StatefulSet as if an older operator had built it. On a read, reverts that change.
+/// Rewrites a pod or StatefulSet that the second operator sends or receives. A sent object is changed to look like the
+/// work of an older version. A received object gets the opposite change.
 fn rewrite_object(object: &mut Value, direction: RewriteDirection) {
     let step = match direction {
         RewriteDirection::Written => 1,

@@ -22,9 +22,9 @@ const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
-        cause: "kills etcd and restores the member's volume from an older snapshot. The fault is \
-                injected only if a majority of the voters would still have every committed Raft \
-                entry",
+        cause: "kills etcd and restores the member's volume from an older snapshot. To avoid \
+                losing committed writes, the fault is injected only if a quorum of other members \
+                has them all",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,
@@ -51,9 +51,10 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-/// Whether the volume of `victim` can safely be rolled back to a snapshot. The rollback makes the member forget entries
-/// that it acknowledged, which Raft assumes never happens. That is safe only if a majority of the voters still has
-/// every committed entry. `victim` does not count towards that majority.
+/// Whether the volume of `victim` can safely be rolled back to a snapshot.
+///
+/// A rollback makes the member forget entries that it acknowledged, which Raft assumes never happens. So the other
+/// members must include a quorum that has every committed entry. With three voters, both others must have them all.
 fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim) -> bool {
     let Some(pods) = world.pods() else { return true };
     let Some((_, list)) = observed.newest_member_list() else { return false };
@@ -101,9 +102,8 @@ fn remove_random_backup_object(
     Ok(chosen)
 }
 
-/// Picks a random file in the backup store. First picks a file type, because log files far outnumber snapshots and
-/// would otherwise nearly always be chosen. Then picks a file of that type. In 30% of the cases it takes the newest
-/// one, because a restore reads that file first.
+/// Picks a random file in the backup store. Each file type is equally likely, even though log files far outnumber
+/// snapshots.
 fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreObject> {
     let objects = pods.store_objects();
     let mut by_extension: BTreeMap<&str, Vec<&StoreObject>> = BTreeMap::new();
@@ -115,6 +115,7 @@ fn choose_backup_object(pods: &SimPods, random: &mut impl Rng) -> Option<StoreOb
     }
     let types: Vec<_> = by_extension.into_values().collect();
     let of_type = types.choose(random)?;
+    // Favor the newest file, because a restore reads it first.
     let chosen = if random.random_bool(0.3) { of_type.last() } else { of_type.choose(random) };
     chosen.map(|object| (*object).clone())
 }

@@ -18,7 +18,8 @@ pub struct HistoryHeader {
     format: u32,
     pub scenario: String,
     pub seed: u64,
-    /// The 0-based index of this history within the run. A restore starts a new history.
+    /// The 0-based index of this history within the run. A run can have several, because each restore from a backup
+    /// starts a new history.
     pub history: usize,
 }
 
@@ -36,8 +37,8 @@ pub enum HistoryImportError {
     #[error("line {0} is neither a header nor an operation record: {1}")]
     Malformed(usize, #[source] serde_json::Error),
     /// The input starts with an operation instead of a header line.
-    #[error("line {0} comes before the first header line. Use a file written by `scenarios run \
-             --history`")]
+    #[error("the file must start with a history header, but line {0} is not one. Use a file \
+             written by `scenarios run --history`")]
     NoHeader(usize),
     #[error("history format {0} is not supported. Export the history again with this build, which \
              writes format {FORMAT_VERSION}")]

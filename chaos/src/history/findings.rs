@@ -4,14 +4,14 @@ use std::{fmt, time::Duration};
 
 use crate::Violation;
 
-/// The invariant name under which an undecided check is reported. See [`CheckResults::into_violations`].
+/// The invariant that is reported as violated when a check gives up without a pass or fail result.
 const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 
 /// A check that could not decide whether its rule holds. This does not count as a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndecidedCheck {
     pub invariant: &'static str,
-    /// The time of the last event that the undecided check covered, measured from the start of the run.
+    /// The time of the last event in the check's input, measured from the start of the run.
     pub at: Duration,
     pub why: String,
 }

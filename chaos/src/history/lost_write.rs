@@ -12,8 +12,8 @@ use crate::Violation;
 
 const RULE_NAME: &str = "no acknowledged write is lost";
 
-/// Returns a violation for each read that missed an acknowledged write. A read misses a write if it is at or after the
-/// write's revision, but returns an older value or none.
+/// Returns a violation for each read that missed an acknowledged write. For example, a write is acknowledged at
+/// revision 80, but a read at revision 90 returns an older value or no value.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut written: BTreeMap<&str, BTreeMap<i64, &str>> = BTreeMap::new();

@@ -65,7 +65,7 @@ pub struct History {
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
-    /// The times at which a read of a single-writer key, or a connection attempt of its client, failed.
+    /// The time of each failed read or connection attempt. Clients that share keys with other writers are left out.
     pub read_and_connect_failures: Vec<Duration>,
     /// The highest revision that clients saw before this history began (for example, before a restore), or 0.
     pub after: i64,
@@ -85,7 +85,8 @@ pub struct HistorySummary {
     /// The longest gap between acknowledged writes, including the gap from the last one to the end of client traffic.
     /// If no write was acknowledged, this is the whole duration of the traffic.
     pub longest_stall_ms: u64,
-    /// Answered operations on keys that several clients write. The write and read counts do not include them.
+    /// The number of answered operations on shared keys (keys that several clients write). These operations are not
+    /// counted in `acknowledged` or `reads`.
     #[serde(default)]
     pub shared: u64,
     /// Operations on shared keys whose outcome is unknown.
@@ -110,7 +111,7 @@ impl HistorySummary {
 }
 
 impl History {
-    /// Returns the acknowledged writes to the single-writer keys, with their revisions.
+    /// Returns the puts that etcd acknowledged, each with its revision. Keys that several clients write are left out.
     pub fn acknowledged_puts(&self) -> impl Iterator<Item = (&RecordedPut, i64)> {
         self.puts.iter().filter_map(|put| put.acknowledged.map(|revision| (put, revision)))
     }
@@ -131,7 +132,7 @@ impl History {
         puts.chain(reads).chain(shared).max().unwrap_or(0).max(self.after)
     }
 
-    /// Summarizes the history, given that traffic ended at `end`.
+    /// Returns the operation counts and the longest gap between acknowledged writes. `end` is when the clients stopped.
     #[must_use]
     pub fn summary(&self, end: Duration) -> HistorySummary {
         let mut acknowledged: Vec<Duration> =
@@ -154,7 +155,8 @@ impl History {
         }
     }
 
-    /// Counts failed writes, reads and connection attempts since `from`. Clients of the shared keys are not counted.
+    /// Counts the writes, reads and connection attempts that failed at or after `from`. Only clients that write their
+    /// own keys are counted, not those that share keys.
     #[must_use]
     pub fn failed_requests_since(&self, from: Duration) -> usize {
         let puts = self.puts.iter().filter(|put| put.acknowledged.is_none()).map(|put| &put.ended);

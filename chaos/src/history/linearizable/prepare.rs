@@ -4,7 +4,7 @@
 //! - If some response returned the value of a write, that write must have taken effect before the response arrived.
 //! - If the value of a write was never returned or compared, no response depends on the write, so it is dropped. The
 //!   exception is a write with a lease: if it took effect, revoking the lease deletes the key.
-//! - A read is dropped. A lease grant is dropped if no other request uses the lease.
+//! - An unanswered read changes nothing, so it is dropped. So is an unanswered grant of a lease that no request uses.
 //! - Identical requests, such as deletes, are interchangeable, so the search tracks only how many of them took effect.
 
 use std::{
@@ -87,7 +87,8 @@ impl<'a> UsedValuesAndLeases<'a> {
         uses
     }
 
-    /// Whether the unanswered `request` may have affected another response, given that no client read its value.
+    /// Whether the unanswered `request` could explain the response to another request. The caller must first check that
+    /// no client read a value written by `request`.
     fn may_have_affected_a_response(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

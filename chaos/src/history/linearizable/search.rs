@@ -1,9 +1,11 @@
 //! Searches for a linearization of the operations on one key.
 //!
-//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017), extended for optional operations.
-//! An operation is optional if its outcome is unknown, so an order may include it or leave it out. Reaching a state
-//! with fewer optional operations is never worse, because the unused ones remain available. The search therefore tries
-//! such orders first. It skips a state if an earlier visit needed only a subset of the optional operations used now.
+//! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017). It is extended for unanswered
+//! requests, which may or may not have taken effect.
+//!
+//! The search first tries the orders that include the fewest unanswered requests, because the others can still be added
+//! later. For example, once a state has been reached with the unanswered request A, reaching it with both A and B opens
+//! no new possibilities. The second visit is skipped.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -75,8 +77,8 @@ impl<'a> SearchNode<'a> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Adds to `ready` the operations that may be linearized next. An operation must wait if it began after the
-    /// deadline of one in `ready`, because that one has to come first.
+    /// Adds the operations that may be linearized next to `self.ready`. This preserves real-time order: if operation A
+    /// must have taken effect before B was sent, B is added only after A has been linearized.
     fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.next_to_admit) {
             let deadline = self
@@ -91,7 +93,8 @@ impl<'a> SearchNode<'a> {
         self
     }
 
-    /// Returns the node after running `problem.required[index]` next; `None` if the recorded response is impossible.
+    /// Appends `problem.required[index]` to the linearization and returns the resulting search state. Returns `None` if
+    /// etcd could not have sent the operation's recorded response at this point.
     fn successor_by_required_operation(
         &self,
         problem: &SearchProblem<'a>,
@@ -109,8 +112,8 @@ impl<'a> SearchNode<'a> {
         })
     }
 
-    /// Returns every search node that is reached by applying one more optional request (a request with an unknown
-    /// outcome). A request is skipped if it was sent after `now`, or if it would not change the key's state.
+    /// Returns each search state that results if one more unanswered request takes effect. Skips requests that were
+    /// sent after `now`, and those that would not change the key's state.
     fn successors_by_optional_request(
         &self,
         problem: &SearchProblem<'a>,
