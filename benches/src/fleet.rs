@@ -71,8 +71,8 @@ impl Fleet {
         launches.try_for_each(|()| future::ready(Ok(()))).await
     }
 
-    async fn launch_cluster(&self, number: usize) -> Result<(), FleetError> {
-        let (clusters, name) = (self.cluster_api(number), cluster_name(number));
+    async fn launch_cluster(&self, cluster_index: usize) -> Result<(), FleetError> {
+        let (clusters, name) = (self.cluster_api(cluster_index), cluster_name(cluster_index));
         let mut cluster = json!({
             "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
             "metadata": {"name": name}, "spec": {"size": self.members},
@@ -93,16 +93,16 @@ impl Fleet {
         Ok(())
     }
 
-    /// Makes `times` sequential spec edits across the clusters and returns the operator's response time for each. The
-    /// edits toggle `retentionPolicy`, which restarts no member.
+    /// Makes `edit_count` sequential spec edits across the clusters and returns the operator's response time for each.
+    /// The edits toggle `retentionPolicy`, which restarts no member.
     ///
     /// # Errors
     ///
     /// Fails if an API request or a watch fails.
-    pub async fn measure_edit_latencies(&self, times: usize) -> Result<Vec<Duration>, FleetError> {
+    pub async fn measure_edit_latencies(&self, edit_count: usize) -> Result<Vec<Duration>, FleetError> {
         let mut latencies = Vec::new();
-        for time in 0..times {
-            let (lap, number) = (time / self.count, time % self.count);
+        for edit in 0..edit_count {
+            let (lap, number) = (edit / self.count, edit % self.count);
             let (clusters, name) = (self.cluster_api(number), cluster_name(number));
             let policy = if lap % 2 == 0 { "Delete" } else { "Retain" };
             let spec = json!({"spec": {"storage": {"retentionPolicy": policy}}});
@@ -119,15 +119,15 @@ impl Fleet {
         Ok(latencies)
     }
 
-    fn cluster_api(&self, number: usize) -> Api<EtcdCluster> {
-        Api::namespaced(self.client.clone(), &namespace_name(number))
+    fn cluster_api(&self, cluster_index: usize) -> Api<EtcdCluster> {
+        Api::namespaced(self.client.clone(), &namespace_name(cluster_index))
     }
 }
 
-fn namespace_name(number: usize) -> String {
-    format!("team-{}", number / CLUSTERS_PER_NAMESPACE)
+fn namespace_name(cluster_index: usize) -> String {
+    format!("team-{}", cluster_index / CLUSTERS_PER_NAMESPACE)
 }
 
-fn cluster_name(number: usize) -> String {
-    format!("c{number}")
+fn cluster_name(cluster_index: usize) -> String {
+    format!("c{cluster_index}")
 }

@@ -49,23 +49,23 @@ impl ScalingCurve {
     }
 }
 
-/// Runs the growth benchmark for each quantity in `only`, or for all quantities if `only` is empty. Prints the results
-/// and writes them to `folder` as JSON.
+/// Runs the growth benchmark for each quantity in `curves`, or for all quantities if `curves` is empty. Prints the
+/// results and writes them to `output_dir` as JSON.
 ///
 /// # Errors
 ///
 /// Fails if a measurement fails or a file cannot be written.
-pub fn report(only: &[ScalingCurve], folder: &Path) -> Result<(), Box<dyn Error>> {
-    fs::create_dir_all(folder)?;
+pub fn report(curves: &[ScalingCurve], output_dir: &Path) -> Result<(), Box<dyn Error>> {
+    fs::create_dir_all(output_dir)?;
     let chosen = ScalingCurve::ALL.into_iter();
-    for curve in chosen.filter(|curve| only.is_empty() || only.contains(curve)) {
+    for curve in chosen.filter(|curve| curves.is_empty() || curves.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));
         for (x, idle) in curve.data_points() {
             let measured = measure_in_subprocess(idle)?;
             println!("{}", table_row(x, idle, &measured));
             points.push(json!({"idle": idle, "took": measured}));
-            let file = folder.join(format!("{}.json", curve.name()));
+            let file = output_dir.join(format!("{}.json", curve.name()));
             fs::write(file, serde_json::to_string_pretty(&points)?)?;
         }
         println!();
@@ -119,14 +119,14 @@ fn table_header(curve: ScalingCurve) -> String {
     )
 }
 
-fn table_row(x: f64, idle: IdleOptions, measured: &IdleMeasurements) -> String {
+fn table_row(varied_value: f64, options: IdleOptions, measured: &IdleMeasurements) -> String {
     format!(
-        "{x:>8.3} {:>10.1} {:>12.2} {:>12.0} {:>8.0} {:>12.2} {:>8} {:>8.1} {:>8.1}",
+        "{varied_value:>8.3} {:>10.1} {:>12.2} {:>12.0} {:>8.0} {:>12.2} {:>8} {:>8.1} {:>8.1}",
         measured.launch_s,
         measured.idle_core_s,
-        idle.minutes as f64 * 60.0 / measured.idle_core_s,
+        options.minutes as f64 * 60.0 / measured.idle_core_s,
         measured.peak_mib,
-        measured.requests as f64 / idle.minutes as f64,
+        measured.requests as f64 / options.minutes as f64,
         measured.writes,
         quantile(&measured.answers_ms, 0.5),
         quantile(&measured.answers_ms, 0.99),

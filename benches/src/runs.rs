@@ -7,18 +7,18 @@ use scenarios::{
     worlds::{RunRequest, SimulationCost},
 };
 
-/// Returns a scenario that creates a cluster and leaves it idle for `lasting`, a duration such as `10m`.
+/// Returns a scenario that creates a cluster and leaves it idle for `duration`, such as `10m`.
 ///
 /// # Panics
 ///
-/// Panics if `lasting` is not a valid duration.
+/// Panics if `duration` is not a valid duration.
 #[must_use]
-pub fn idle_scenario(size: u32, lasting: &str) -> Scenario {
+pub fn idle_scenario(size: u32, duration: &str) -> Scenario {
     let member = if size == 1 { "member" } else { "members" };
     let text = format!(
         "cluster demo: size {size}, version 3.5.21, volumes deleted with it\n\n\
          step \"create\"\n  create the cluster\n  expect {size} {member} within 90s\n\n\
-         step \"calm\"\n  wait {lasting}\n\n\
+         step \"calm\"\n  wait {duration}\n\n\
          finally\n  expect no invariant was violated\n"
     );
     parse(&text).unwrap_or_else(|wrong| panic!("{text}: {wrong:?}"))

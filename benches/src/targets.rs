@@ -30,12 +30,12 @@ struct PerformanceTargetResult {
 }
 
 impl PerformanceTargetResult {
-    fn at_least(what: &'static str, target: f64, measured: f64) -> Self {
-        Self { what, measured, target, more_is_better: true }
+    fn at_least(label: &'static str, target: f64, measured: f64) -> Self {
+        Self { what: label, measured, target, more_is_better: true }
     }
 
-    fn at_most(what: &'static str, target: f64, measured: f64) -> Self {
-        Self { more_is_better: false, ..Self::at_least(what, target, measured) }
+    fn at_most(label: &'static str, target: f64, measured: f64) -> Self {
+        Self { more_is_better: false, ..Self::at_least(label, target, measured) }
     }
 
     fn table_row(&self) -> String {
@@ -46,12 +46,12 @@ impl PerformanceTargetResult {
     }
 }
 
-/// Runs the benchmarks and prints each result next to its target. Also writes the results to `json`, if given.
+/// Runs the benchmarks and prints each result next to its target. Also writes the results to `json_path`, if given.
 ///
 /// # Errors
 ///
 /// Fails if a measurement fails or the file cannot be written.
-pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
+pub fn report(json_path: Option<&Path>) -> Result<(), Box<dyn Error>> {
     println!("{:<60} {:>10} {:>12}", "", "measured", "target");
     let mut rows = Vec::new();
     for measure in [
@@ -65,7 +65,7 @@ pub fn report(json: Option<&Path>) -> Result<(), Box<dyn Error>> {
             rows.push(row);
         }
     }
-    if let Some(file) = json {
+    if let Some(file) = json_path {
         fs::write(file, serde_json::to_string_pretty(&rows)?)?;
     }
     Ok(())
@@ -94,9 +94,9 @@ fn measure_fuzz_speed() -> Result<Vec<PerformanceTargetResult>, Box<dyn Error>> 
 }
 
 /// Runs the scenarios and returns the total simulated time and CPU time.
-fn run_scenarios(seeded: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
+fn run_scenarios(seeded_scenarios: impl Iterator<Item = (u64, Scenario)>) -> (Duration, Duration) {
     let (mut simulated, mut core) = (Duration::ZERO, Duration::ZERO);
-    for (seed, scenario) in seeded {
+    for (seed, scenario) in seeded_scenarios {
         let (ended, took) = measure_cpu_time(|| run_fuzz_scenario(&scenario, seed));
         simulated += Duration::from_millis(ended.world_ms);
         core += took;

@@ -180,14 +180,14 @@ fn execute_request(
 fn create(
     store: &mut Store,
     request: &ApiRequest,
-    sent: &Value,
+    request_body: &Value,
 ) -> Result<Arc<StoredObject>, Rejection> {
     let may_create = request.method == Method::POST || request.is_apply;
     if !may_create || !request.subresource.is_empty() {
         return Err(NOT_FOUND);
     }
     let mut object = json!({});
-    json_patch::merge(&mut object, sent);
+    json_patch::merge(&mut object, request_body);
     let metadata = &mut object["metadata"];
     if !request.namespace.is_empty() {
         metadata["namespace"] = json!(request.namespace);
@@ -206,27 +206,27 @@ fn update(
     store: &mut Store,
     request: &ApiRequest,
     stored: Arc<StoredObject>,
-    mut sent: Value,
+    mut request_body: Value,
 ) -> Result<Arc<StoredObject>, Rejection> {
     let before = stored.parse();
     for field in ["uid", "resourceVersion"] {
-        let expected = &sent["metadata"][field];
+        let expected = &request_body["metadata"][field];
         if !expected.is_null() && *expected != before["metadata"][field] {
             return Err(Rejection(StatusCode::CONFLICT, "Conflict"));
         }
         // A null in the patch would remove the field.
-        sent["metadata"][field] = before["metadata"][field].clone();
+        request_body["metadata"][field] = before["metadata"][field].clone();
     }
     let mut after = before.clone();
     if request.subresource == "status" {
         if request.is_apply {
             after["status"] = Value::Null;
         }
-        json_patch::merge(&mut after["status"], &sent["status"]);
+        json_patch::merge(&mut after["status"], &request_body["status"]);
     } else if request.method == Method::PUT {
-        after = sent;
+        after = request_body;
     } else {
-        json_patch::merge(&mut after, &sent);
+        json_patch::merge(&mut after, &request_body);
     }
     if after == before {
         return Ok(stored);

@@ -1,6 +1,6 @@
 //! One gRPC server that stands in for all etcd members. The address that a client dialled selects the member.
 //!
-//! TLS is real: the server presents the certificate that the operator issued for the cluster, and verifies the client's.
+//! TLS is real: the server sends the certificate that the operator issued for the cluster, and verifies the client's.
 //! There is no Raft and no key space, only the users and roles.
 
 use std::{

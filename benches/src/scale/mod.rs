@@ -117,9 +117,9 @@ struct BenchmarkRun {
 }
 
 impl BenchmarkRun {
-    async fn measure(&mut self, rest: Duration) -> Result<(), ScaleError> {
+    async fn measure(&mut self, idle_period: Duration) -> Result<(), ScaleError> {
         self.wait_until_idle().await?;
-        self.measure_idle_cost(rest).await?;
+        self.measure_idle_cost(idle_period).await?;
         self.measure_edits_during_outage().await
     }
 
@@ -160,12 +160,12 @@ impl BenchmarkRun {
         }
     }
 
-    async fn measure_idle_cost(&mut self, rest: Duration) -> Result<(), ScaleError> {
-        eprintln!("measuring the idle operator for {rest:?}");
+    async fn measure_idle_cost(&mut self, idle_period: Duration) -> Result<(), ScaleError> {
+        eprintln!("measuring the idle operator for {idle_period:?}");
         let requests_before = self.operator.fetch_metric_sum(REQUESTS_METRIC).await?;
         self.world.lock().requests.clear();
         let (start, cpu_before) = (Instant::now(), self.operator.cpu_time()?);
-        sleep(rest).await;
+        sleep(idle_period).await;
         self.operator.ensure_running()?;
         let (cpu, elapsed) =
             (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
@@ -238,13 +238,13 @@ impl BenchmarkRun {
 }
 
 /// Prints how many API requests the idle operator makes per five minutes. `total` is the request count from the
-/// operator's metrics. `scale` is five minutes divided by the length of the measurement.
-fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, scale: f64, clusters: f64) {
+/// operator's metrics. `five_minute_factor` is five minutes divided by the length of the measurement.
+fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, five_minute_factor: f64, clusters: f64) {
     let count = |part: &str| {
         let matching = by_kind.iter().filter(|(kind, _)| kind.contains(part));
-        matching.map(|(_, count)| *count).sum::<u64>() as f64 * scale
+        matching.map(|(_, count)| *count).sum::<u64>() as f64 * five_minute_factor
     };
-    let (total, leases, watches) = (total * scale, count(" leases"), count("WATCH "));
+    let (total, leases, watches) = (total * five_minute_factor, count(" leases"), count("WATCH "));
     let others = (total - leases - watches).max(0.0);
     println!("  API requests in five minutes: {total:.0} ({:.3} per cluster)", total / clusters);
     println!(

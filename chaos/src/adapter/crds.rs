@@ -14,14 +14,14 @@ use crate::text;
 
 impl Adapter {
     /// Loads the adapter's CRDs. Each path is looked up in the adapter's directory, then in the ancestors of the
-    /// operator binary `program`, then in the current directory.
+    /// path `operator_binary`, then in the current directory.
     ///
     /// # Errors
     /// Fails if a path is missing, cannot be parsed, or contains no CRD.
-    pub fn load_crds(&self, program: &Path) -> Result<Vec<Value>, AdapterError> {
+    pub fn load_crds(&self, operator_binary: &Path) -> Result<Vec<Value>, AdapterError> {
         let mut all = Vec::new();
         for named in &self.install {
-            let folders = self.folder.as_deref().into_iter().chain(program.ancestors());
+            let folders = self.folder.as_deref().into_iter().chain(operator_binary.ancestors());
             let mut places = folders.map(|folder| folder.join(named)).chain([named.clone()]);
             let path = places.find(|place| place.exists());
             let path = path.ok_or_else(|| AdapterError::NoDefinitions(named.clone()))?;

@@ -70,8 +70,8 @@ impl Expression {
         self.eval_bool_with_variables(&[("object", object)])
     }
 
-    pub fn selects_pod(&self, pod: &Value, name: &str) -> bool {
-        self.eval_bool_with_variables(&[("pod", pod), ("name", &name.into())]) == Some(true)
+    pub fn selects_pod(&self, pod: &Value, cluster_name: &str) -> bool {
+        self.eval_bool_with_variables(&[("pod", pod), ("name", &cluster_name.into())]) == Some(true)
     }
 
     pub fn evaluation_summary(&self) -> EvaluationSummary {
@@ -90,7 +90,7 @@ impl Expression {
     fn evaluate<T: Default + PartialEq + ToString>(
         &self,
         variables: &[(&str, &Value)],
-        expected: &str,
+        expected_type: &str,
         convert: impl Fn(&Cel) -> Option<T>,
     ) -> Option<T> {
         let mut context = CEL_CONTEXT.new_inner_scope();
@@ -100,7 +100,7 @@ impl Expression {
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value = value.and_then(|it| {
             let actual = it.type_of();
-            convert(&it).ok_or_else(|| format!("the CEL expression must return {expected}, but \
+            convert(&it).ok_or_else(|| format!("the CEL expression must return {expected_type}, but \
                                                 returned a value of type {actual}"))
         });
         let mut summary = self.summary.lock();

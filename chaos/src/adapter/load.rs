@@ -100,16 +100,16 @@ impl Adapter {
 fn check_placeholders(
     key: &str,
     text: &str,
-    known: &[&str],
-    needed: &[&str],
+    allowed: &[&str],
+    required: &[&str],
 ) -> Result<(), String> {
-    if let Some(unknown) = placeholder_names(text).find(|it| !known.contains(it)) {
-        let known = known.join(", ");
+    if let Some(unknown) = placeholder_names(text).find(|it| !allowed.contains(it)) {
+        let allowed = allowed.join(", ");
         return Err(format!(
-            "the `{key}` template uses the unknown placeholder ${{{unknown}}}. Use one of: {known}"
+            "the `{key}` template uses the unknown placeholder ${{{unknown}}}. Use one of: {allowed}"
         ));
     }
-    match needed.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {
+    match required.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {
         Some(missing) => Err(format!("the `{key}` template must contain the placeholder ${{{missing}}}")),
         None => Ok(()),
     }

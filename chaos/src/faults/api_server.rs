@@ -170,42 +170,42 @@ fn outage_response(outage: WriteOutage) -> InterceptDecision {
 
 /// Rejects the writes of the operator and of simulated controllers. The user's writes still succeed, so that the
 /// scenario can continue.
-fn reject_writes(it: &ActiveFault, outage: WriteOutage) -> WorldResult {
-    intercept_calls_during_fault(it, move |call, _| {
+fn reject_writes(fault: &ActiveFault, outage: WriteOutage) -> WorldResult {
+    intercept_calls_during_fault(fault, move |call, _| {
         let is_spared = outage == WriteOutage::Webhook && call.name.ends_with(" leases");
         (call.writes && !is_spared).then(|| outage_response(outage))
     })?;
-    if let Some(kubernetes) = it.world.kubernetes().cloned() {
+    if let Some(kubernetes) = fault.world.kubernetes().cloned() {
         kubernetes.with_api_server_state(|api| api.begin_outage(outage));
-        it.add_undo(move || kubernetes.with_api_server_state(|api| api.end_outage(outage)));
+        fault.add_undo(move || kubernetes.with_api_server_state(|api| api.end_outage(outage)));
     }
     Ok(())
 }
 
 fn intercept_calls_during_fault(
-    it: &ActiveFault,
+    fault: &ActiveFault,
     rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
 ) -> WorldResult {
-    let interceptor = Arc::clone(it.interceptor()?);
-    let trace = it.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
+    let interceptor = Arc::clone(fault.interceptor()?);
+    let trace = fault.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
     let number = interceptor.add_rule(rule, trace);
-    it.add_undo(move || interceptor.remove_rule(number));
+    fault.add_undo(move || interceptor.remove_rule(number));
     Ok(())
 }
 
-fn pause_operator_watches(it: &ActiveFault) -> WorldResult {
-    let interceptor = Arc::clone(it.interceptor()?);
+fn pause_operator_watches(fault: &ActiveFault) -> WorldResult {
+    let interceptor = Arc::clone(fault.interceptor()?);
     interceptor.set_watches_paused(true);
-    it.add_undo(move || interceptor.set_watches_paused(false));
+    fault.add_undo(move || interceptor.set_watches_paused(false));
     Ok(())
 }
 
-async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
-    let (interceptor, net) = (Arc::clone(it.interceptor()?), Arc::clone(it.kubernetes()?.net()));
-    let started = it.kubernetes()?.start_stale_api_server().await;
+async fn restart_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
+    let (interceptor, net) = (Arc::clone(fault.interceptor()?), Arc::clone(fault.kubernetes()?.net()));
+    let started = fault.kubernetes()?.start_stale_api_server().await;
     let (host, server) = started.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let over = Arc::new(AtomicBool::new(false));
-    let (world, lasts, is_over) = (Arc::clone(&it.world), it.lasts, Arc::clone(&over));
+    let (world, lasts, is_over) = (Arc::clone(&fault.world), fault.lasts, Arc::clone(&over));
     let reads = Arc::clone(&interceptor);
     tokio::spawn(async move {
         tokio::time::sleep(lasts / 2).await;
@@ -215,7 +215,7 @@ async fn restart_on_stale_api_server(it: &ActiveFault) -> WorldResult {
             let _ = world.kill_operator().await;
         }
     });
-    it.add_undo(move || {
+    fault.add_undo(move || {
         over.store(true, Relaxed);
         interceptor.redirect_cache_reads(None);
         kill_and_remove_host(&net, host);

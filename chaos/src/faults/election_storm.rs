@@ -19,14 +19,14 @@ struct ElectionStorm {
     cluster: String,
 }
 
-pub(super) fn start_election_storm(it: &ActiveFault) -> WorldResult {
+pub(super) fn start_election_storm(fault: &ActiveFault) -> WorldResult {
     let storm = Arc::new(ElectionStorm {
-        world: Arc::clone(&it.world),
-        dialer: MemberDialer::new(Arc::clone(&it.world), &it.namespace),
-        namespace: it.namespace.clone(),
-        cluster: it.cluster.clone(),
+        world: Arc::clone(&fault.world),
+        dialer: MemberDialer::new(Arc::clone(&fault.world), &fault.namespace),
+        namespace: fault.namespace.clone(),
+        cluster: fault.cluster.clone(),
     });
-    repeat_during_fault(it, move || {
+    repeat_during_fault(fault, move || {
         let storm = Arc::clone(&storm);
         async move {
             // If the leader is gone or an election is in progress, try again in the next round.

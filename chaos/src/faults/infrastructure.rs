@@ -75,22 +75,22 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-fn fail_dns(it: &ActiveFault) -> WorldResult {
-    let names = it.kubernetes()?.resolver().clone();
+fn fail_dns(fault: &ActiveFault) -> WorldResult {
+    let names = fault.kubernetes()?.resolver().clone();
     names.set_dns_outage(true);
-    it.add_undo(move || names.set_dns_outage(false));
+    fault.add_undo(move || names.set_dns_outage(false));
     Ok(())
 }
 
-fn disable_registry(it: &ActiveFault) -> WorldResult {
-    let runtime = it.pods()?.runtime.clone();
+fn disable_registry(fault: &ActiveFault) -> WorldResult {
+    let runtime = fault.pods()?.runtime.clone();
     runtime.set_registry_down(true);
-    it.add_undo(move || runtime.set_registry_down(false));
+    fault.add_undo(move || runtime.set_registry_down(false));
     Ok(())
 }
 
-fn set_flag_during_fault(it: &ActiveFault, flag: &Arc<AtomicBool>) {
+fn set_flag_during_fault(fault: &ActiveFault, flag: &Arc<AtomicBool>) {
     let flag = Arc::clone(flag);
     flag.store(true, Relaxed);
-    it.add_undo(move || flag.store(false, Relaxed));
+    fault.add_undo(move || flag.store(false, Relaxed));
 }

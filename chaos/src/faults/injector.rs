@@ -123,19 +123,19 @@ impl FaultInjector {
             || self.world.clock().elapsed() < *self.stale_until.lock()
     }
 
-    fn record_in_trace(&self, what: String) {
+    fn record_in_trace(&self, message: String) {
         if let Some(kubernetes) = self.world.kubernetes() {
-            kubernetes.trace().record("fault", what);
+            kubernetes.trace().record("fault", message);
         }
     }
 
-    fn add_error_context(&self, failed: WorldOperationError, fault: &Fault) -> WorldOperationError {
-        match failed {
+    fn add_error_context(&self, error: WorldOperationError, fault: &Fault) -> WorldOperationError {
+        match error {
             WorldOperationError::CannotDo { what: hint, .. } => WorldOperationError::CannotDo {
                 world: self.world.name(),
                 what: format!("{fault}{hint}"),
             },
-            failed => failed,
+            error => error,
         }
     }
 }

@@ -83,9 +83,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 
 /// Calls `change` on each disk of the targeted member. When the fault ends, calls `undo` on the same disks, even if the
 /// member's pod has been deleted by then.
-fn alter_disks_during_fault(it: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
-    let disks = it.pods()?.disks_of_pod(&it.victim);
+fn alter_disks_during_fault(fault: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
+    let disks = fault.pods()?.disks_of_pod(&fault.victim);
     disks.iter().for_each(change);
-    it.add_undo(move || disks.iter().for_each(undo));
+    fault.add_undo(move || disks.iter().for_each(undo));
     Ok(())
 }

@@ -111,8 +111,8 @@ pub fn all_definitions() -> impl Iterator<Item = &'static FaultDefinition> {
     all.into_iter().chain([infrastructure::FAULTS, storage::FAULTS]).flatten()
 }
 
-fn ready_future(done: WorldResult) -> BoxFuture<'static, WorldResult> {
-    Box::pin(std::future::ready(done))
+fn ready_future(result: WorldResult) -> BoxFuture<'static, WorldResult> {
+    Box::pin(std::future::ready(result))
 }
 
 impl FaultDefinition {

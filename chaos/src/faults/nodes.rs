@@ -95,21 +95,21 @@ pub async fn node_zones(kube: Client) -> Result<BTreeMap<String, String>, WorldO
     Ok(nodes.into_iter().filter_map(zone).collect())
 }
 
-async fn drain_node(it: &ActiveFault) -> WorldResult {
-    cordon_node(it).await?;
-    let (kube, adapter) = (it.world.kube(), it.world.adapter());
-    for (pod, _) in pods::list_member_pods(kube, &it.namespace, &it.cluster, adapter).await? {
-        if pod.node == it.victim.node {
-            evict_pod(it.world.kube(), &it.namespace, &pod.name).await?;
+async fn drain_node(fault: &ActiveFault) -> WorldResult {
+    cordon_node(fault).await?;
+    let (kube, adapter) = (fault.world.kube(), fault.world.adapter());
+    for (pod, _) in pods::list_member_pods(kube, &fault.namespace, &fault.cluster, adapter).await? {
+        if pod.node == fault.victim.node {
+            evict_pod(fault.world.kube(), &fault.namespace, &pod.name).await?;
         }
     }
     Ok(())
 }
 
-async fn cordon_node(it: &ActiveFault) -> WorldResult {
-    let (kube, node) = (it.world.kube(), it.victim.node.clone());
-    it.add_async_undo(move || set_unschedulable(kube.clone(), node.clone(), false));
-    set_unschedulable(it.world.kube(), it.victim.node.clone(), true).await
+async fn cordon_node(fault: &ActiveFault) -> WorldResult {
+    let (kube, node) = (fault.world.kube(), fault.victim.node.clone());
+    fault.add_async_undo(move || set_unschedulable(kube.clone(), node.clone(), false));
+    set_unschedulable(fault.world.kube(), fault.victim.node.clone(), true).await
 }
 
 /// Cordons or uncordons a node. A missing node is not an error.
@@ -121,9 +121,9 @@ async fn set_unschedulable(kube: Client, node: String, cordoned: bool) -> WorldR
     ignore_not_found_or_conflict(patched.map(drop)).map_err(|error| kubernetes_error(&doing, error))
 }
 
-fn replace_node(it: &ActiveFault) -> WorldResult {
-    let (kubernetes, node) = (it.kubernetes()?.clone(), it.victim.node.clone());
+fn replace_node(fault: &ActiveFault) -> WorldResult {
+    let (kubernetes, node) = (fault.kubernetes()?.clone(), fault.victim.node.clone());
     kubernetes.remove_node(&node);
-    it.add_undo(move || kubernetes.replace_node(&node));
+    fault.add_undo(move || kubernetes.replace_node(&node));
     Ok(())
 }

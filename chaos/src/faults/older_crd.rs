@@ -85,18 +85,18 @@ const PRUNED_FIELDS_BY_REVISION: [(u32, &[&str]); 9] = [
     (23, &["status.members.beganAgain"]),
 ];
 
-pub(super) async fn install_older_crd(it: &ActiveFault) -> WorldResult {
+pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
-    it.kubernetes()?;
-    if it.world.adapter().is_some() {
+    fault.kubernetes()?;
+    if fault.world.adapter().is_some() {
         return Err(unsupported_error(". This fault works only with this project's CRD"));
     }
-    let (kube, namespace) = (it.world.kube(), it.namespace.clone());
+    let (kube, namespace) = (fault.world.kube(), fault.namespace.clone());
     let current = crd_api(&kube).get(CRD_NAME).await;
     let current = current.map_err(|error| kubernetes_error("read the CRD", error))?;
     let before = list_clusters(&kube, &namespace).await?;
     let (revision, _) = *PRUNED_FIELDS_BY_REVISION
-        .choose(&mut it.seed.stream("revision"))
+        .choose(&mut fault.seed.stream("revision"))
         .unwrap_or(&PRUNED_FIELDS_BY_REVISION[0]);
     let mut older = current.clone();
     older.annotations_mut().insert(CRD_REVISION_ANNOTATION.to_owned(), revision.to_string());
@@ -104,16 +104,16 @@ pub(super) async fn install_older_crd(it: &ActiveFault) -> WorldResult {
         downgrade_schema(&mut version["schema"]["openAPIV3Schema"], revision);
     }
     let saved = Arc::new((current, before));
-    it.add_async_undo(move || {
+    fault.add_async_undo(move || {
         let (kube, namespace, saved) = (kube.clone(), namespace.clone(), Arc::clone(&saved));
         async move {
             apply_crd(&kube, &saved.0).await?;
             restore_pruned_fields(&kube, &namespace, &saved.1, revision).await
         }
     });
-    it.kubernetes()?.trace().record("fault", format!("applying the older revision {revision} of \
+    fault.kubernetes()?.trace().record("fault", format!("applying the older revision {revision} of \
                                                       the EtcdCluster CRD"));
-    apply_crd(&it.world.kube(), &older).await
+    apply_crd(&fault.world.kube(), &older).await
 }
 
 fn crd_api(kube: &Client) -> Api<DynamicObject> {

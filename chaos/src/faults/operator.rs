@@ -81,15 +81,15 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-fn run_second_operator(it: &ActiveFault, rewriter: Option<Arc<dyn Interceptor>>) -> WorldResult {
-    if let Some(program) = it.world.program() {
-        return program.run_beside(it, rewriter.is_some());
+fn run_second_operator(fault: &ActiveFault, rewriter: Option<Arc<dyn Interceptor>>) -> WorldResult {
+    if let Some(program) = fault.world.program() {
+        return program.run_beside(fault, rewriter.is_some());
     }
-    let kubernetes = it.kubernetes()?;
+    let kubernetes = fault.kubernetes()?;
     let other = kubernetes.start_intercepted_operator(operator_options(), rewriter);
     let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let net = Arc::clone(kubernetes.net());
-    it.add_undo(move || kill_and_remove_host(&net, other.host()));
+    fault.add_undo(move || kill_and_remove_host(&net, other.host()));
     Ok(())
 }
 
@@ -102,9 +102,9 @@ pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     });
 }
 
-fn schedule_operator_kill(it: &ActiveFault, timing: CallTiming) -> WorldResult {
-    let (interceptor, (nth, call)) = (Arc::clone(it.interceptor()?), it.call);
+fn schedule_operator_kill(fault: &ActiveFault, timing: CallTiming) -> WorldResult {
+    let (interceptor, (nth, call)) = (Arc::clone(fault.interceptor()?), fault.call);
     interceptor.schedule_operator_kill(timing, nth, call);
-    it.add_undo(move || interceptor.cancel_operator_kills());
+    fault.add_undo(move || interceptor.cancel_operator_kills());
     Ok(())
 }

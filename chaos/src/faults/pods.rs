@@ -105,9 +105,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     },
 ];
 
-async fn delete_pod(it: &ActiveFault) -> WorldResult {
-    let pods: Api<Pod> = Api::namespaced(it.world.kube(), &it.namespace);
-    let victim = &it.victim;
+async fn delete_pod(fault: &ActiveFault) -> WorldResult {
+    let pods: Api<Pod> = Api::namespaced(fault.world.kube(), &fault.namespace);
+    let victim = &fault.victim;
     let same_uid = Preconditions { uid: Some(victim.uid.clone()), resource_version: None };
     let only_this = DeleteParams::default().preconditions(same_uid);
     let deleted = pods.delete(&victim.pod, &only_this).await.map(drop);
@@ -115,14 +115,14 @@ async fn delete_pod(it: &ActiveFault) -> WorldResult {
         .map_err(|error| kubernetes_error(&format!("delete pod {}", victim.pod), error))
 }
 
-async fn delete_claims(it: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
-    claims::delete_pod_claims(it.world.kube(), &it.namespace, &it.victim.pod).await
+async fn delete_claims(fault: &ActiveFault) -> Result<Vec<String>, WorldOperationError> {
+    claims::delete_pod_claims(fault.world.kube(), &fault.namespace, &fault.victim.pod).await
 }
 
-async fn force_delete_claims(it: &ActiveFault) -> WorldResult {
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(it.world.kube(), &it.namespace);
+async fn force_delete_claims(fault: &ActiveFault) -> WorldResult {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(fault.world.kube(), &fault.namespace);
     let unprotected = Patch::Merge(json!({"metadata": {"finalizers": null}}));
-    for name in delete_claims(it).await? {
+    for name in delete_claims(fault).await? {
         let patched = claims.patch(&name, &PatchParams::default(), &unprotected).await;
         let doing = format!("remove the finalizers from PVC {name}");
         ignore_not_found_or_conflict(patched.map(drop))
@@ -141,13 +141,13 @@ pub(super) async fn evict_pod(kube: Client, namespace: &str, pod: &str) -> World
     }
 }
 
-async fn damage_disks_and_kill(it: &ActiveFault, damage: fn(&Disk)) -> WorldResult {
-    it.pods()?.disks_of_pod(&it.victim).iter().for_each(damage);
-    it.world.kill(it).await
+async fn damage_disks_and_kill(fault: &ActiveFault, damage: fn(&Disk)) -> WorldResult {
+    fault.pods()?.disks_of_pod(&fault.victim).iter().for_each(damage);
+    fault.world.kill(fault).await
 }
 
-fn flip_database_bit(it: &ActiveFault) -> WorldResult {
-    let is_done = it.pods()?.runtime.corrupt_database(NAMESPACE, &it.victim.pod);
+fn flip_database_bit(fault: &ActiveFault) -> WorldResult {
+    let is_done = fault.pods()?.runtime.corrupt_database(NAMESPACE, &fault.victim.pod);
     let why = "cannot corrupt the database because etcd is not running in the pod";
     is_done.then_some(()).ok_or_else(|| WorldOperationError::Etcd(why.to_owned()))
 }

@@ -75,29 +75,29 @@ fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim
     complete.count() > voters.len() / 2 && !pods.volume_snapshots(victim).is_empty()
 }
 
-async fn roll_back_volume(it: &ActiveFault) -> WorldResult {
-    let snapshots = it.pods()?.volume_snapshots(&it.victim);
-    it.world.kill(it).await?;
-    if let Some((disk, snapshot)) = snapshots.choose(&mut it.seed.stream("snapshot")) {
+async fn roll_back_volume(fault: &ActiveFault) -> WorldResult {
+    let snapshots = fault.pods()?.volume_snapshots(&fault.victim);
+    fault.world.kill(fault).await?;
+    if let Some((disk, snapshot)) = snapshots.choose(&mut fault.seed.stream("snapshot")) {
         disk.roll_back_to(snapshot);
     }
     Ok(())
 }
 
-fn hide_backup_object_temporarily(it: &ActiveFault) -> WorldResult {
-    if let Some(object) = remove_random_backup_object(it)? {
-        it.add_undo(move || object.restore_if_absent());
+fn hide_backup_object_temporarily(fault: &ActiveFault) -> WorldResult {
+    if let Some(object) = remove_random_backup_object(fault)? {
+        fault.add_undo(move || object.restore_if_absent());
     }
     Ok(())
 }
 
 fn remove_random_backup_object(
-    it: &ActiveFault,
+    fault: &ActiveFault,
 ) -> Result<Option<StoreObject>, WorldOperationError> {
-    let chosen = choose_backup_object(it.pods()?, &mut it.seed.stream("object"));
+    let chosen = choose_backup_object(fault.pods()?, &mut fault.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
-        it.kubernetes()?.trace().record("fault", format!("removed {} from the backup store", object.key));
+        fault.kubernetes()?.trace().record("fault", format!("removed {} from the backup store", object.key));
     }
     Ok(chosen)
 }

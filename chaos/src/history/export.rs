@@ -47,14 +47,14 @@ pub enum HistoryImportError {
 
 /// Writes a header line and the history's operations as JSON lines.
 pub fn write_history(
-    to: &mut impl Write,
+    writer: &mut impl Write,
     header: &HistoryHeader,
     history: &History,
 ) -> io::Result<()> {
-    writeln!(to, "{}", serde_json::to_string(header)?)?;
+    writeln!(writer, "{}", serde_json::to_string(header)?)?;
     let mut operations = history.operations();
     operations.sort_by_key(|operation| operation.began);
-    operations.iter().try_for_each(|it| writeln!(to, "{}", serde_json::to_string(it)?))
+    operations.iter().try_for_each(|it| writeln!(writer, "{}", serde_json::to_string(it)?))
 }
 
 /// Reads all histories of an export.
@@ -62,10 +62,10 @@ pub fn write_history(
 /// # Errors
 /// When the input cannot be read or is not in the current format.
 pub fn read_histories(
-    from: impl BufRead,
+    reader: impl BufRead,
 ) -> Result<Vec<(HistoryHeader, Vec<Operation>)>, HistoryImportError> {
     let mut histories: Vec<(HistoryHeader, Vec<Operation>)> = Vec::new();
-    for (number, line) in (1..).zip(from.lines()) {
+    for (number, line) in (1..).zip(reader.lines()) {
         let malformed = |error| HistoryImportError::Malformed(number, error);
         let line: Value = serde_json::from_str(&line?).map_err(malformed)?;
         if line.get("format").is_some() {

@@ -132,16 +132,16 @@ impl History {
         puts.chain(reads).chain(shared).max().unwrap_or(0).max(self.after)
     }
 
-    /// Returns the operation counts and the longest gap between acknowledged writes. `end` is when the clients stopped.
+    /// Returns the operation counts and the longest gap between acknowledged writes.
     #[must_use]
-    pub fn summary(&self, end: Duration) -> HistorySummary {
+    pub fn summary(&self, traffic_end: Duration) -> HistorySummary {
         let mut acknowledged: Vec<Duration> =
             self.acknowledged_puts().map(|(put, _)| put.ended).collect();
         acknowledged.sort_unstable();
         let count = acknowledged.len();
-        let until = acknowledged.iter().skip(1).copied().chain([end]);
+        let until = acknowledged.iter().skip(1).copied().chain([traffic_end]);
         let stalls = acknowledged.iter().zip(until).map(|(from, to)| to.saturating_sub(*from));
-        let longest_stall = stalls.max().unwrap_or(end.saturating_sub(self.began));
+        let longest_stall = stalls.max().unwrap_or(traffic_end.saturating_sub(self.began));
         let shared_unknown =
             self.shared.iter().filter(|it| it.response == Response::Unknown).count();
         HistorySummary {
