@@ -210,6 +210,6 @@ fn report_unhealthy_voter(cluster: &Cluster<'_>) -> RuleOutcome {
         return RuleOutcome::Wait(waiting);
     }
     let why = [Some(cluster.unhealthy_reason(id)), external_removal::removal_advice(cluster, id)];
-    let why = why.into_iter().flatten().collect::<Vec<_>>().join("; ");
+    let why = why.into_iter().flatten().collect::<Vec<_>>().join(". ");
     RuleOutcome::Wait(Waiting::VoterUnhealthy { member: cluster.member_name(id), why })
 }

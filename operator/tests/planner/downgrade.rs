@@ -45,7 +45,7 @@ fn databases_are_prepared_before_any_restart() {
     for database in observed.databases.values_mut() {
         database.back_to = "3.5.0".parse().ok();
     }
-    let waits = "downgrading from 3.6.17 to 3.5.36: 0 of 3 members done; demo-2 is next once every member's database has the storage format of etcd 3.5";
+    let waits = "downgrading from 3.6.17 to 3.5.36: 0 of 3 members done. demo-2 will be restarted once every member's database has the storage format of etcd 3.5";
     assert_eq!(describe_next_step(&desired, &observed), waits);
 }
 

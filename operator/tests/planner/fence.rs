@@ -108,7 +108,7 @@ fn fenced_member_stays_stopped_and_is_not_replaced() {
                 "{sketch}"
             );
             let told = plan.waiting.expect("a reason").to_string();
-            assert!(told.contains("the cluster is not scaled in the meantime"), "{told}");
+            assert!(told.contains("The cluster is not scaled while the member is stopped"), "{told}");
         }
     }
 }

@@ -248,7 +248,7 @@ fn tls_required_cluster_does_not_join_a_plaintext_cluster() {
     observed.others.host =
         Some(JoinTarget { endpoints: vec!["http://etcd.old:2379".into()], found: Ok(found) });
     let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
-    assert!(waiting.contains("set spec.tls.mode to Preferred"), "{waiting}");
+    assert!(waiting.contains("Set spec.tls.mode to Preferred"), "{waiting}");
 }
 
 #[test]

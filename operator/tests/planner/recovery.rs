@@ -32,8 +32,8 @@ fn what_is_lost_what_survives_and_what_helps_is_told() {
     assert_eq!(told.reason(), "QuorumLost");
     assert_eq!(
         told.to_string(),
-        "quorum will not return by itself: demo-1 is lost (the volume with its data is gone); \
-         demo-2 is lost (the volume with its data is gone); \
+        "quorum will not return by itself. demo-1 is lost (the volume with its data is gone). \
+         demo-2 is lost (the volume with its data is gone). \
          demo-0 has its data (raft term 3, index 42). What to do: \
          if the other members cannot be brought back, recover from demo-0 alone. Writes that only \
          the other members had will be lost. To recover, run `kubectl annotate etcdcluster demo -n default --overwrite \

@@ -250,7 +250,7 @@ fn an_upgrade_says_from_where_to_where_and_who_is_next() {
     let waiting = plan(&desired, &observed, NOW).waiting.expect("it waits");
     assert_eq!(
         waiting.to_string(),
-        "upgrading from 3.5.26 to 3.6.16: 1 of 3 members done; demo-1 is next once demo-2 is healthy (current problem: connection refused)"
+        "upgrading from 3.5.26 to 3.6.16: 1 of 3 members done. demo-1 will be restarted once demo-2 is healthy (current problem: connection refused)"
     );
 }
 

@@ -67,7 +67,7 @@ fn old_and_new_members_must_issue_the_same_type_of_token() {
     assert_eq!(join(true, jwt).waiting.expect("a reason").reason(), "Joining");
     assert_eq!(join(false, "simple").waiting.expect("a reason").reason(), "Joining");
     assert_refused(join(true, "simple"), "mount the same key");
-    assert_refused(join(false, jwt), "remove auth-token");
+    assert_refused(join(false, jwt), "Remove auth-token");
 }
 
 #[test]

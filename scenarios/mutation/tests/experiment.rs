@@ -54,7 +54,7 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
     let expected = "  0 main.rs:4: `size != 0` is always false
     caught by first: ./main 2 3 1
   1 main.rs:4: `size != 0` is always true
-    survived; in every test command, the condition was not evaluated or already had the forced value
+    survived, because the mutation never took effect. The condition was not evaluated, or already had the forced value
   2 main.rs:4: `healthy > size / 2` is always false
     caught by first: ./main 2 3 1
   3 main.rs:4: `healthy > size / 2` is always true
