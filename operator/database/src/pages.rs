@@ -41,16 +41,16 @@ pub struct Row {
     pub value: Bytes,
 }
 
-fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
-    bytes.get(at..at.checked_add(N)?)?.try_into().ok()
+fn bytes_at<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
+    bytes.get(offset..offset.checked_add(N)?)?.try_into().ok()
 }
 
-pub(super) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
-    bytes_at(bytes, at).map(u32::from_le_bytes)
+pub(super) fn u32_at(bytes: &[u8], offset: usize) -> Option<u32> {
+    bytes_at(bytes, offset).map(u32::from_le_bytes)
 }
 
-pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
-    bytes_at(bytes, at).map(u64::from_le_bytes)
+pub(super) fn u64_at(bytes: &[u8], offset: usize) -> Option<u64> {
+    bytes_at(bytes, offset).map(u64::from_le_bytes)
 }
 
 #[derive(Clone, Debug)]
@@ -85,9 +85,9 @@ impl Page {
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
-    /// Returns the key-value pair at index `at` of this leaf page, and `true` if the value is a nested bbolt bucket.
-    pub(super) fn leaf_row(&self, at: usize) -> Result<(Row, bool), ReadError> {
-        let element = PAGE_HEADER_SIZE + at * PAGE_ELEMENT_SIZE;
+    /// Returns the key-value pair at index `index` of this leaf page, and `true` if the value is a nested bbolt bucket.
+    pub(super) fn leaf_row(&self, index: usize) -> Result<(Row, bool), ReadError> {
+        let element = PAGE_HEADER_SIZE + index * PAGE_ELEMENT_SIZE;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);
         let row = || {
             let from = element.checked_add(usize::try_from(field(1)?).ok()?)?;
@@ -101,8 +101,8 @@ impl Page {
         ))
     }
 
-    pub(super) fn child_page_number(&self, at: usize) -> Result<u64, ReadError> {
-        let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + at * PAGE_ELEMENT_SIZE + 8);
+    pub(super) fn child_page_number(&self, index: usize) -> Result<u64, ReadError> {
+        let link = u64_at(&self.bytes, PAGE_HEADER_SIZE + index * PAGE_ELEMENT_SIZE + 8);
         link.ok_or(ReadError::Page(
             self.number,
             "has a child pointer that lies past the end of the page",

@@ -104,14 +104,14 @@ impl Database {
         RowCursor { database: self, levels, last: None }
     }
 
-    fn byte_range(&self, page: u64, pages: u64) -> Result<Range<u64>, ReadError> {
+    fn byte_range(&self, first_page: u64, page_count: u64) -> Result<Range<u64>, ReadError> {
         let size = u64::from(self.root.page_size);
-        let end = page.checked_add(pages).and_then(|it| it.checked_mul(size));
-        let is_in_file = page >= 2 && end.is_some_and(|end| end <= self.size);
+        let end = first_page.checked_add(page_count).and_then(|it| it.checked_mul(size));
+        let is_in_file = first_page >= 2 && end.is_some_and(|end| end <= self.size);
         if !is_in_file {
-            return Err(ReadError::Page(page, "is out of range"));
+            return Err(ReadError::Page(first_page, "is out of range"));
         }
-        Ok(page * size..(page + pages) * size)
+        Ok(first_page * size..(first_page + page_count) * size)
     }
 
     async fn read_page(&self, page: u64) -> Result<Page, ReadError> {
@@ -120,17 +120,17 @@ impl Database {
         self.read_with_overflow(page, first).await
     }
 
-    /// Parses page number `page`. `first` is its first block; its overflow pages, if any, are fetched here.
-    async fn read_with_overflow(&self, page: u64, first: Bytes) -> Result<Page, ReadError> {
-        let more = Page::overflow_page_count(&first);
+    /// Parses page number `page_number`. `first_page` is its first block; its overflow pages, if any, are fetched here.
+    async fn read_with_overflow(&self, page_number: u64, first_page: Bytes) -> Result<Page, ReadError> {
+        let more = Page::overflow_page_count(&first_page);
         if more == 0 {
-            return Page::new(page, first);
+            return Page::new(page_number, first_page);
         }
-        let range = self.byte_range(page, more + 1)?;
+        let range = self.byte_range(page_number, more + 1)?;
         if range.end - range.start > MAX_PAGE_BYTES {
-            return Err(ReadError::Page(page, "is larger than any valid etcd page"));
+            return Err(ReadError::Page(page_number, "is larger than any valid etcd page"));
         }
-        Page::new(page, self.folder.get_range(&self.file, range).await?)
+        Page::new(page_number, self.folder.get_range(&self.file, range).await?)
     }
 }
 

@@ -98,31 +98,31 @@ pub struct RewriteOutcome {
 
 /// Writes a modified copy of a database to `file`.
 pub async fn rewrite(
-    from: &Database,
-    edit: RewriteOptions,
-    folder: &Arc<dyn ObjectStore>,
+    source: &Database,
+    options: RewriteOptions,
+    store: &Arc<dyn ObjectStore>,
     file: &Path,
 ) -> Result<RewriteOutcome, RewriteError> {
-    rewrite_with_replay(from, None, edit, folder, file).await
+    rewrite_with_replay(source, None, options, store, file).await
 }
 
-/// Like [`rewrite`], but also applies the writes made after the snapshot was taken, which `later` supplies.
+/// Like [`rewrite`], but also applies the writes made after the snapshot was taken, which `replay_source` supplies.
 pub async fn rewrite_with_replay<'a>(
-    from: &'a Database,
-    later: Option<&'a ReplaySource<'a>>,
-    edit: RewriteOptions,
-    folder: &Arc<dyn ObjectStore>,
+    source: &'a Database,
+    replay_source: Option<&'a ReplaySource<'a>>,
+    options: RewriteOptions,
+    store: &Arc<dyn ObjectStore>,
     file: &Path,
 ) -> Result<RewriteOutcome, RewriteError> {
-    let compacted = DatabaseMetadata::read(from).await?.compacted;
-    let mut copy = Rewriter { from, later, edit, compacted, live: None };
+    let compacted = DatabaseMetadata::read(source).await?.compacted;
+    let mut copy = Rewriter { from: source, later: replay_source, edit: options, compacted, live: None };
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
-    let compact = edit.begin_at.map(|_| i64::MAX).or(edit.compact);
-    if let Some(to) = compact.filter(|_| later.is_some()) {
+    let compact = options.begin_at.map(|_| i64::MAX).or(options.compact);
+    if let Some(to) = compact.filter(|_| replay_source.is_some()) {
         copy.live = Some((to, copy.live_versions(to).await?));
     }
     let (head, written) = copy.copy_buckets(None).await?;
-    let writer = BufWriter::with_capacity(Arc::clone(folder), file.clone(), OUTPUT_BUFFER_BYTES);
+    let writer = BufWriter::with_capacity(Arc::clone(store), file.clone(), OUTPUT_BUFFER_BYTES);
     let mut output =
         SnapshotOutput { writer: writer.with_max_concurrency(2), checksum: Sha256::new() };
     let copied = async {
@@ -181,22 +181,22 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Merges `rows` and `more` in key order and writes the result. Each row in `more` comes with an overwrite flag. If
-    /// a key is in both inputs, the row from `more` is written only if its flag is true.
+    /// Merges `rows` and `extra_rows` in key order and writes the result. Each row in `extra_rows` comes with an overwrite flag. If
+    /// a key is in both inputs, the row from `extra_rows` is written only if its flag is true.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
-        more: impl Iterator<Item = (Row, bool)>,
+        extra_rows: impl Iterator<Item = (Row, bool)>,
     ) -> Result<(), RewriteError> {
-        let mut more = more.peekable();
+        let mut extra_rows = extra_rows.peekable();
         while let Some(row) = rows.next().await? {
-            while let Some((before, _)) = more.next_if(|(it, _)| it.key < row.key) {
+            while let Some((before, _)) = extra_rows.next_if(|(it, _)| it.key < row.key) {
                 self.write_row(before).await?;
             }
-            let same = more.next_if(|(it, _)| it.key == row.key);
+            let same = extra_rows.next_if(|(it, _)| it.key == row.key);
             self.write_row(same.filter(|(_, wins)| *wins).map_or(row, |(it, _)| it)).await?;
         }
-        for (row, _) in more {
+        for (row, _) in extra_rows {
             self.write_row(row).await?;
         }
         Ok(())
@@ -219,15 +219,15 @@ struct Rewriter<'a> {
 /// etcd releases differ in whether they keep that tombstone or the version before it, so the rewrite keeps both.
 type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
-fn key_digest(version: &KeyAndLease) -> [u8; 16] {
+fn key_digest(entry: &KeyAndLease) -> [u8; 16] {
     let mut short = [0; 16];
-    short.copy_from_slice(&Sha256::digest(&version.key)[..16]);
+    short.copy_from_slice(&Sha256::digest(&entry.key)[..16]);
     short
 }
 
 impl Rewriter<'_> {
-    async fn live_versions(&self, compacted: i64) -> Result<LiveVersions, RewriteError> {
-        let to = self.edit.to.unwrap_or(i64::MAX).min(compacted);
+    async fn live_versions(&self, compact_revision: i64) -> Result<LiveVersions, RewriteError> {
+        let to = self.edit.to.unwrap_or(i64::MAX).min(compact_revision);
         let mut live = LiveVersions::new();
         let mut visit = |row: &Row| {
             let (at, key) =
@@ -235,7 +235,7 @@ impl Rewriter<'_> {
             if at.main <= to {
                 if !at.is_deletion {
                     live.insert(key, (at, None));
-                } else if at.main < compacted {
+                } else if at.main < compact_revision {
                     live.remove(&key);
                 } else if let Some((_, deleted)) = live.get_mut(&key) {
                     *deleted = Some(at);
@@ -312,7 +312,7 @@ impl Rewriter<'_> {
     }
 
     /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
-    async fn copy_keys(&self, pages: &mut RowWriter<'_>) -> Result<(i64, LeaseTtls), RewriteError> {
+    async fn copy_keys(&self, writer: &mut RowWriter<'_>) -> Result<(i64, LeaseTtls), RewriteError> {
         let (mut last, mut leases) = (self.compacted.max(1), LeaseTtls::new());
         let mut rows = self.from.rows_in_bucket(KEY_BUCKET).await?;
         while let Some(row) = rows.next().await? {
@@ -328,11 +328,11 @@ impl Rewriter<'_> {
             }
             last = last.max(at);
             if self.survives_compaction(&row)? {
-                pages.write_row(row).await?;
+                writer.write_row(row).await?;
             }
         }
         if let Some(later) = self.later {
-            last = self.replay_writes(later, last, pages, &mut leases).await?;
+            last = self.replay_writes(later, last, writer, &mut leases).await?;
         }
         if let Some(wanted) = self.edit.to.filter(|to| *to < self.compacted || *to > last) {
             let last = if self.later.is_some() { last } else { self.last_revision().await? };
@@ -342,21 +342,21 @@ impl Rewriter<'_> {
             let fallback = last.saturating_add(FALLBACK_REVISION_INCREASE);
             last = if begin_at > last { begin_at } else { fallback };
             let (key, value) = (revision_with_zero_sub(last).to_bytes(), Bytes::new());
-            pages.write_row(Row { key, value }).await?;
+            writer.write_row(Row { key, value }).await?;
         }
         Ok((last, leases))
     }
 
-    /// Appends the replayed writes after revision `after`, and returns the new last revision.
+    /// Appends the replayed writes after revision `snapshot_revision`, and returns the new last revision.
     async fn replay_writes(
         &self,
-        later: &ReplaySource<'_>,
-        after: i64,
-        pages: &mut RowWriter<'_>,
+        replay_source: &ReplaySource<'_>,
+        snapshot_revision: i64,
+        writer: &mut RowWriter<'_>,
         leases: &mut LeaseTtls,
     ) -> Result<i64, RewriteError> {
-        let (to, mut last) = (self.edit.to.unwrap_or(i64::MAX), after);
-        let (mut all, mut granted) = (later(), BTreeMap::new());
+        let (to, mut last) = (self.edit.to.unwrap_or(i64::MAX), snapshot_revision);
+        let (mut all, mut granted) = (replay_source(), BTreeMap::new());
         while let Some(next) = all.try_next().await.map_err(RewriteError::Later)? {
             match next {
                 ReplayEntry::Lease(lease) => {
@@ -367,7 +367,7 @@ impl Rewriter<'_> {
                     if at > to {
                         break;
                     }
-                    if at <= after {
+                    if at <= snapshot_revision {
                         continue;
                     }
                     last = at;
@@ -377,7 +377,7 @@ impl Rewriter<'_> {
                         if let Some(granted) = granted.get(&lease) {
                             leases.insert(lease.cast_unsigned(), Some(*granted));
                         }
-                        pages.write_row(row).await?;
+                        writer.write_row(row).await?;
                     }
                 }
             }
@@ -399,10 +399,10 @@ impl Rewriter<'_> {
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
 /// Records in `leases` that the rewritten database must contain lease `id`. An `id` of 0 means no lease and is ignored.
-/// Fails if `leases` already has [`MAX_TRACKED_LEASES`] entries. `to`, the target revision, is used only in that error.
-fn track_lease(leases: &mut LeaseTtls, id: i64, to: i64) -> Result<(), RewriteError> {
+/// Fails if `leases` already has [`MAX_TRACKED_LEASES`] entries. `target_revision`, the target revision, is used only in that error.
+fn track_lease(leases: &mut LeaseTtls, id: i64, target_revision: i64) -> Result<(), RewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
-        return Err(RewriteError::Leases(to));
+        return Err(RewriteError::Leases(target_revision));
     }
     if id != 0 {
         leases.entry(id.cast_unsigned()).or_default();

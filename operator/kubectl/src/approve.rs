@@ -137,17 +137,17 @@ pub async fn approve_with_confirmation(
     ))
 }
 
-fn format_approvals(session: &Session, name: &str, offers: &[ApprovalRequest]) -> String {
-    if offers.is_empty() {
+fn format_approvals(session: &Session, name: &str, approvals: &[ApprovalRequest]) -> String {
+    if approvals.is_empty() {
         return "nothing needs your approval\n".to_owned();
     }
     let (mut text, mut previous) = (String::new(), "");
-    for offer in offers {
-        if offer.says != previous {
-            let _ = writeln!(text, "{}", offer.says);
-            previous = &offer.says;
+    for approval in approvals {
+        if approval.says != previous {
+            let _ = writeln!(text, "{}", approval.says);
+            previous = &approval.says;
         }
-        let command = session.format_plugin_command("approve", &format!("{name} {}", offer.word));
+        let command = session.format_plugin_command("approve", &format!("{name} {}", approval.word));
         let _ = writeln!(text, "  {command}");
     }
     text

@@ -139,9 +139,9 @@ async fn load_client_config(options: &ConnectOptions) -> Result<Config, PluginEr
     Ok(config)
 }
 
-fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy::InvalidProxy> {
+fn set_proxy(config: &mut Config, kubeconfig_proxy: Option<String>) -> Result<(), proxy::InvalidProxy> {
     let server = &config.cluster_url;
-    let selected = own_proxy.or_else(|| {
+    let selected = kubeconfig_proxy.or_else(|| {
         let (scheme, host) = (server.scheme_str()?, server.host()?);
         proxy::proxy_from_env(scheme, host, server.port_u16(), |name| env::var(name).ok())
     });
@@ -151,10 +151,10 @@ fn set_proxy(config: &mut Config, own_proxy: Option<String>) -> Result<(), proxy
     Ok(())
 }
 
-/// Loads the kubeconfig file `named`, if given. Otherwise merges the existing files that `KUBECONFIG` lists, or loads
+/// Loads the kubeconfig file `explicit_path`, if given. Otherwise merges the existing files that `KUBECONFIG` lists, or loads
 /// `~/.kube/config` if that variable is unset or empty. Returns `None` if this search finds no file.
-fn load_kubeconfig(named: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
-    if let Some(file) = named {
+fn load_kubeconfig(explicit_path: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
+    if let Some(file) = explicit_path {
         return read_kubeconfig(file).map(Some);
     }
     let listed = env::var_os("KUBECONFIG").filter(|it| !it.is_empty());
@@ -184,11 +184,11 @@ fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, KubeconfigError> {
 }
 
 fn find_context_and_cluster<'a>(
-    read: &'a Kubeconfig,
+    kubeconfig: &'a Kubeconfig,
     context: Option<&str>,
 ) -> Option<(&'a Context, &'a Cluster)> {
-    let context = context.or(read.current_context.as_deref())?;
-    let context = read.contexts.iter().find(|it| it.name == context)?.context.as_ref()?;
-    let cluster = read.clusters.iter().find(|it| it.name == context.cluster)?;
+    let context = context.or(kubeconfig.current_context.as_deref())?;
+    let context = kubeconfig.contexts.iter().find(|it| it.name == context)?.context.as_ref()?;
+    let cluster = kubeconfig.clusters.iter().find(|it| it.name == context.cluster)?;
     Some((context, cluster.cluster.as_ref()?))
 }

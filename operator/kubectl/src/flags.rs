@@ -22,9 +22,9 @@ pub(crate) enum OutputFormat {
 }
 
 /// Parses a cluster name, accepting both `demo` and `etcdcluster/demo` as kubectl does.
-fn parse_cluster_name(typed: &str) -> Result<String, String> {
-    match typed.split_once('/') {
-        None => Ok(typed.to_owned()),
+fn parse_cluster_name(argument: &str) -> Result<String, String> {
+    match argument.split_once('/') {
+        None => Ok(argument.to_owned()),
         Some((kind, name)) if is_cluster_kind(kind) => Ok(name.to_owned()),
         Some((kind, _)) => {
             Err(format!("{kind} is not an EtcdCluster; pass NAME or etcdcluster/NAME"))
@@ -47,9 +47,9 @@ pub(crate) struct Timeout(pub(crate) Option<Duration>);
 struct InvalidTimeout;
 
 /// Parses a timeout as kubectl parses `--request-timeout`.
-fn parse_timeout(typed: &str) -> Result<Timeout, InvalidTimeout> {
-    let with_unit = || Duration::try_from(typed.parse::<SignedDuration>().ok()?).ok();
-    let limit = typed.parse().ok().map(Duration::from_secs).or_else(with_unit);
+fn parse_timeout(argument: &str) -> Result<Timeout, InvalidTimeout> {
+    let with_unit = || Duration::try_from(argument.parse::<SignedDuration>().ok()?).ok();
+    let limit = argument.parse().ok().map(Duration::from_secs).or_else(with_unit);
     Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 

@@ -62,16 +62,16 @@ pub enum PluginError {
     Refused(String),
 }
 
-pub(crate) fn map_kube_error(what: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
-    move |source| PluginError::Kubernetes { what: what.into(), source }
+pub(crate) fn map_kube_error(operation: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
+    move |source| PluginError::Kubernetes { what: operation.into(), source }
 }
 
-pub(crate) fn map_io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> PluginError {
-    move |source| PluginError::Here { what: what.into(), source }
+pub(crate) fn map_io_error(operation: impl Into<String>) -> impl FnOnce(io::Error) -> PluginError {
+    move |source| PluginError::Here { what: operation.into(), source }
 }
 
-pub(crate) fn fail_with_message<T>(why: impl Into<String>) -> Result<T, PluginError> {
-    Err(PluginError::Refused(why.into()))
+pub(crate) fn fail_with_message<T>(message: impl Into<String>) -> Result<T, PluginError> {
+    Err(PluginError::Refused(message.into()))
 }
 
 /// Writes a line to stderr. Unlike `eprintln!`, it does not panic if the reader has closed the pipe.
@@ -157,18 +157,18 @@ impl Session {
     }
 }
 
-/// Sets or removes an annotation, unless the cluster has changed since `seen` was read. Returns whether it was written.
+/// Sets or removes an annotation, unless the cluster has changed since `cluster` was read. Returns whether it was written.
 pub(crate) async fn annotate_if_unchanged(
     api: &Api<EtcdCluster>,
-    seen: &EtcdCluster,
+    cluster: &EtcdCluster,
     annotation: &str,
     value: Option<&str>,
 ) -> kube::Result<bool> {
     let patch = json!({"metadata": {
-        "resourceVersion": seen.resource_version(),
+        "resourceVersion": cluster.resource_version(),
         "annotations": {annotation: value},
     }});
-    match api.patch(&seen.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
+    match api.patch(&cluster.name_any(), &plugin_patch_params(), &Patch::Merge(patch)).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
         Err(error) => Err(error),

@@ -41,7 +41,7 @@ pub async fn resume(session: &Session, name: &str) -> Result<String, PluginError
     ))
 }
 
-/// Fences a member if `stop` is true, or unfences it. A fenced member is stopped but keeps its pod and volume.
+/// Fences a member if `should_fence` is true, or unfences it. A fenced member is stopped but keeps its pod and volume.
 ///
 /// # Errors
 /// Fails if the member does not exist or the annotation cannot be written.
@@ -49,11 +49,11 @@ pub async fn fence(
     session: &Session,
     name: &str,
     member: &str,
-    stop: bool,
+    should_fence: bool,
 ) -> Result<String, PluginError> {
     for _ in 0..MAX_FENCE_ATTEMPTS {
         let cluster = session.get_cluster(name).await?;
-        let (member, fenced) = updated_fence_annotation(&cluster, member, stop)?;
+        let (member, fenced) = updated_fence_annotation(&cluster, member, should_fence)?;
         let (api, value) =
             (session.namespaced_api(), Some(fenced.as_str()).filter(|it| !it.is_empty()));
         let written = annotate_if_unchanged(&api, &cluster, FENCED_ANNOTATION, value).await;
@@ -62,7 +62,7 @@ pub async fn fence(
         }
         let later = paused_message_suffix(&cluster);
         let unfence = session.format_plugin_command("unfence", &format!("{name} {member}"));
-        return Ok(match stop {
+        return Ok(match should_fence {
             true => format!(
                 "member {member} will stop as soon as that is safe{later}. Its pod and volume \
                  are kept. To start the member again, run {unfence}\n"
@@ -75,11 +75,11 @@ pub async fn fence(
     ))
 }
 
-/// Returns `member`'s full name and the new list of fenced members, which includes `member` only if `stop` is true.
+/// Returns `member`'s full name and the new list of fenced members, which includes `member` only if `should_fence` is true.
 fn updated_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,
-    stop: bool,
+    should_fence: bool,
 ) -> Result<(String, String), PluginError> {
     let name = &cluster.name_any();
     let known: Vec<_> = cluster.status.iter().flat_map(|status| &status.members).collect();
@@ -87,7 +87,7 @@ fn updated_fence_annotation(
     // A former member can still be removed from the annotation.
     let member = match find_member(name, member, &names) {
         Ok(member) => member.to_owned(),
-        Err(_) if !stop => member.to_owned(),
+        Err(_) if !should_fence => member.to_owned(),
         Err(unknown) => return Err(unknown),
     };
     let is_meant = |it: &String| {
@@ -97,7 +97,7 @@ fn updated_fence_annotation(
     let mut fenced = cluster.fenced_member_names();
     fenced.retain(|it| !is_meant(it));
     // Include the member ID, so that a replacement with the same name is not fenced.
-    let id = known.iter().find(|it| it.name == member).map(|it| &it.id).filter(|_| stop);
+    let id = known.iter().find(|it| it.name == member).map(|it| &it.id).filter(|_| should_fence);
     fenced.extend(id.map(|id| format!("{member}/{id}")));
     Ok((member, fenced.join(",")))
 }

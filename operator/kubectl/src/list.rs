@@ -17,13 +17,13 @@ use crate::{
 ///
 /// # Errors
 /// Fails if the EtcdClusters cannot be listed.
-pub async fn list_as_table(session: &Session, everywhere: bool) -> Result<String, PluginError> {
-    let found = list_clusters(session, everywhere).await?;
+pub async fn list_as_table(session: &Session, all_namespaces: bool) -> Result<String, PluginError> {
+    let found = list_clusters(session, all_namespaces).await?;
     if found.is_empty() {
-        let place = if everywhere { String::new() } else { format!(" in namespace {}", session.namespace) };
+        let place = if all_namespaces { String::new() } else { format!(" in namespace {}", session.namespace) };
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
-    let ready = count_ready_pods(session, everywhere).await;
+    let ready = count_ready_pods(session, all_namespaces).await;
     let mut rows: Vec<_> =
         found.iter().map(|it| cluster_health_and_table_row(it, ready.as_ref())).collect();
     rows.sort();
@@ -35,8 +35,8 @@ pub async fn list_as_table(session: &Session, everywhere: bool) -> Result<String
 ///
 /// # Errors
 /// See [`list_as_table`].
-pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String, PluginError> {
-    let found = list_clusters(session, everywhere).await?;
+pub async fn list_as_json(session: &Session, all_namespaces: bool) -> Result<String, PluginError> {
+    let found = list_clusters(session, all_namespaces).await?;
     let items: Vec<_> = found
         .iter()
         .map(|it| json!({"namespace": it.namespace(), "name": it.name_any(), "status": it.status}))
@@ -46,11 +46,11 @@ pub async fn list_as_json(session: &Session, everywhere: bool) -> Result<String,
 
 async fn list_clusters(
     session: &Session,
-    everywhere: bool,
+    all_namespaces: bool,
 ) -> Result<Vec<EtcdCluster>, PluginError> {
     let client = session.backend.kube.clone();
     let clusters =
-        if everywhere { Api::<EtcdCluster>::all(client) } else { session.namespaced_api() };
+        if all_namespaces { Api::<EtcdCluster>::all(client) } else { session.namespaced_api() };
     match clusters.list(&ListParams::default()).await {
         Err(kube::Error::Api(error)) if error.code == 404 => {
             let why = "the EtcdCluster CRD was not found: the operator is not installed in this \
@@ -62,9 +62,9 @@ async fn list_clusters(
 }
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
-async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMap<String, u32>> {
+async fn count_ready_pods(session: &Session, all_namespaces: bool) -> Option<BTreeMap<String, u32>> {
     let client = session.backend.kube.clone();
-    let pods = if everywhere { Api::<Pod>::all(client) } else { session.namespaced_api() };
+    let pods = if all_namespaces { Api::<Pod>::all(client) } else { session.namespaced_api() };
     let members = ListParams::default().labels(MEMBER_LABEL_SELECTOR);
     let mut ready: BTreeMap<String, u32> = BTreeMap::new();
     for pod in pods.list(&members).await.ok()? {
@@ -80,7 +80,7 @@ async fn count_ready_pods(session: &Session, everywhere: bool) -> Option<BTreeMa
 /// Returns `(is_healthy, cells)` for the cluster's table row. The flag lets the caller sort unhealthy clusters first.
 fn cluster_health_and_table_row(
     cluster: &EtcdCluster,
-    ready: Option<&BTreeMap<String, u32>>,
+    ready_pods_by_uid: Option<&BTreeMap<String, u32>>,
 ) -> (bool, [String; 7]) {
     let status = cluster.status.clone().unwrap_or_default();
     let worst = problem_conditions(&status).into_iter().next();
@@ -91,7 +91,7 @@ fn cluster_health_and_table_row(
         None => ("Unknown".into(), "the operator has not reconciled this cluster yet".into()),
     };
     let seen =
-        ready.map(|ready| ready.get(&cluster.uid().unwrap_or_default()).copied().unwrap_or(0));
+        ready_pods_by_uid.map(|ready| ready.get(&cluster.uid().unwrap_or_default()).copied().unwrap_or(0));
     if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_healthy) {
         (is_healthy, reason) = (false, "StatusOutdated".to_owned());
         message = format!(

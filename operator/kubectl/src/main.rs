@@ -89,12 +89,12 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     print_to_stdout(text.trim_end())
 }
 
-/// Prints `prompt` and returns whether to proceed. If `yes` (the `--yes` flag) is set, returns true without asking.
+/// Prints `prompt` and returns whether to proceed. If `assume_yes` (the `--yes` flag) is set, returns true without asking.
 /// Otherwise asks the user, or returns false if stdin is not a terminal.
-fn ask_to_confirm(prompt: &str, yes: bool) -> bool {
-    if yes || !io::stdin().is_terminal() {
+fn ask_to_confirm(prompt: &str, assume_yes: bool) -> bool {
+    if assume_yes || !io::stdin().is_terminal() {
         print_to_stderr(prompt);
-        return yes;
+        return assume_yes;
     }
     if write!(io::stderr(), "{prompt}. Continue? [y/N] ").is_err() {
         return false;

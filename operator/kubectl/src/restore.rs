@@ -115,10 +115,10 @@ fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> 
 
 fn check_and_describe_point_in_time(
     cluster: &EtcdCluster,
-    text: &str,
+    revision_or_time: &str,
 ) -> Result<String, PluginError> {
     let target =
-        text.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
+        revision_or_time.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = "point-in-time recovery needs spec.backup.continuous, which is not set. Restore \

@@ -87,11 +87,11 @@ pub async fn run_shell(
 /// delete the TLS key file afterwards.
 async fn run_ignoring_signals(
     mut process: Command,
-    what: String,
+    operation: String,
 ) -> Result<ExitStatus, PluginError> {
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
     let mut signals: Vec<_> = kinds.into_iter().filter_map(|kind| signal(kind).ok()).collect();
-    let mut process = process.spawn().map_err(map_io_error(what))?;
+    let mut process = process.spawn().map_err(map_io_error(operation))?;
     loop {
         let signalled = select_all(signals.iter_mut().map(|it| Box::pin(it.recv())));
         tokio::select! {

@@ -135,8 +135,8 @@ fn format_conditions(
 }
 
 /// Formats a duration in its two largest units, such as `2 h 5 min`.
-pub(crate) fn format_age(time: SignedDuration) -> String {
-    let seconds = time.as_secs().max(0);
+pub(crate) fn format_age(age: SignedDuration) -> String {
+    let seconds = age.as_secs().max(0);
     let units = [(86400, "d"), (3600, "h"), (60, "min"), (1, "s")];
     let first = units.iter().position(|(size, _)| seconds >= *size).unwrap_or(units.len() - 1);
     let (size, unit) = units[first];

@@ -49,7 +49,7 @@ async fn take_and_upload_backup(
     job: &BackupJob,
     context: &AgentContext,
     store: &Arc<dyn ObjectStore>,
-    packer: CompressingEncryptor,
+    encoder: CompressingEncryptor,
 ) -> Result<AgentOutcome, BackupError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     let tls = context.tls_client()?;
@@ -81,7 +81,7 @@ async fn take_and_upload_backup(
     }
     let manifest = build_manifest(job, report, content, checked);
     info!(size = manifest.size, path = manifest.path, "uploading the snapshot");
-    upload_snapshot(&staging, &file, packer, store, &manifest).await?;
+    upload_snapshot(&staging, &file, encoder, store, &manifest).await?;
     upload_manifest(store, &manifest).await?;
     let done = AgentOutcome { backup: manifest, pruned: Vec::new() };
     Ok(match &job.keep {
@@ -95,7 +95,7 @@ async fn take_and_upload_backup(
 pub(super) async fn find_existing_backup(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
-    revision: i64,
+    cluster_revision: i64,
 ) -> Result<Option<StoredBackup>, BackupError> {
     let any = super::ClusterPath { uid: None, ..job.cluster.clone() };
     let clusters = match list_files_by_uid(store, &any, job.store.prefix()).await {
@@ -110,7 +110,7 @@ pub(super) async fn find_existing_backup(
         if job.cluster.uid.as_ref() == Some(&uid) {
             is_used = backups.len() > 0;
             if let Some(this) =
-                backups.find(|it| is_request_for_stored_backup(job, revision, &it.manifest))
+                backups.find(|it| is_request_for_stored_backup(job, cluster_revision, &it.manifest))
             {
                 return Ok(Some(this));
             }
@@ -134,10 +134,10 @@ pub(super) async fn find_existing_backup(
 ///
 /// True if the two request times are equal. Recreating an EtcdBackup gives it a later request time, so a later `job`
 /// also matches in three cases: (1) `job.only_found` forbids a new backup, (2) both backups are scheduled, or (3) the
-/// stored backup is ahead of the cluster's current `revision`.
-fn is_request_for_stored_backup(job: &BackupJob, revision: i64, stored: &Manifest) -> bool {
+/// stored backup is ahead of the cluster's current `cluster_revision`.
+fn is_request_for_stored_backup(job: &BackupJob, cluster_revision: i64, stored: &Manifest) -> bool {
     let is_known = job.only_found || (stored.scheduled && job.keep.is_some());
-    let is_copy = stored.time < job.time && (is_known || stored.revision > revision);
+    let is_copy = stored.time < job.time && (is_known || stored.revision > cluster_revision);
     stored.time == job.time || is_copy
 }
 

@@ -15,10 +15,10 @@ pub(super) fn proxy_from_env(
     scheme: &str,
     host: &str,
     port: Option<u16>,
-    variable: impl Fn(&str) -> Option<String>,
+    read_env_var: impl Fn(&str) -> Option<String>,
 ) -> Option<String> {
     let read = |name: &str| {
-        let non_empty = |name: &str| variable(name).filter(|value| !value.is_empty());
+        let non_empty = |name: &str| read_env_var(name).filter(|value| !value.is_empty());
         non_empty(name).or_else(|| non_empty(&name.to_lowercase()))
     };
     let (proxy, default_port) = match scheme {

@@ -57,12 +57,12 @@ async fn list_cluster_objects_as_yaml(
     session: &Session,
     cluster: &EtcdCluster,
     kind: &ApiResource,
-    of: &ClusterObjectMatchRule,
+    match_rule: &ClusterObjectMatchRule,
 ) -> String {
     let api: Api<DynamicObject> =
         Api::namespaced_with(session.backend.kube.clone(), &session.namespace, kind);
     let label = format!("{CLUSTER_UID_LABEL}={}", cluster.uid().unwrap_or_default());
-    let params = match of {
+    let params = match match_rule {
         ClusterObjectMatchRule::Label => ListParams::default().labels(&label),
         ClusterObjectMatchRule::Reference | ClusterObjectMatchRule::Event => ListParams::default(),
     };
@@ -71,7 +71,7 @@ async fn list_cluster_objects_as_yaml(
         Err(failure) => return format_read_error(&failure),
     };
     let name = cluster.name_any();
-    let belongs = |it: &DynamicObject| match of {
+    let belongs = |it: &DynamicObject| match match_rule {
         ClusterObjectMatchRule::Label => true,
         ClusterObjectMatchRule::Reference => it.data["spec"]["clusterRef"]["name"] == name.as_str(),
         ClusterObjectMatchRule::Event => it.data["involvedObject"]["name"]

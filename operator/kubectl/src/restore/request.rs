@@ -200,13 +200,13 @@ impl RestoreRequest<'_> {
     }
 
     /// Sets the restore annotation to `value`, or removes it for `None`. Writes nothing and returns `false` if the
-    /// EtcdCluster has changed since `seen` was read.
+    /// EtcdCluster has changed since `cluster` was read.
     async fn set_restore_annotation(
         &mut self,
-        seen: &EtcdCluster,
+        cluster: &EtcdCluster,
         value: Option<&str>,
     ) -> Result<bool, WatchOrAnnotateError> {
-        let written = annotate_if_unchanged(&self.api, seen, RESTORE_ANNOTATION, value).await;
+        let written = annotate_if_unchanged(&self.api, cluster, RESTORE_ANNOTATION, value).await;
         written.map_err(|error| Annotate(error.into()))
     }
 

@@ -75,11 +75,11 @@ fn phase(pod: &Pod) -> Option<&str> {
     pod.status.as_ref()?.phase.as_deref()
 }
 
-async fn forward_connections(listener: TcpListener, to: PortForwarder, pod: String) {
+async fn forward_connections(listener: TcpListener, forwarder: PortForwarder, pod: String) {
     while let Ok((mut local, _)) = listener.accept().await {
-        let (to, pod) = (to.clone(), pod.clone());
+        let (forwarder, pod) = (forwarder.clone(), pod.clone());
         tokio::spawn(async move {
-            match to.connect_to_pod(&pod, CLIENT_PORT).await {
+            match forwarder.connect_to_pod(&pod, CLIENT_PORT).await {
                 // Copy until the connection closes. Errors only end this connection.
                 Ok(mut remote) => drop(copy_bidirectional(&mut local, &mut remote).await),
                 Err(failure) => crate::print_to_stderr(&failure.to_string()),

@@ -33,14 +33,14 @@ pub(super) struct LogAwaitingBackup {
 }
 
 impl LogAwaitingBackup {
-    /// Returns `Some` if `origin` is a change log that is still waiting for a full backup, and `None` otherwise. If
+    /// Returns `Some` if `source` is a change log that is still waiting for a full backup, and `None` otherwise. If
     /// that backup has not been requested yet, returns an error instead. The error makes the archiver exit, which is
     /// how it asks the operator for a backup.
     pub(super) async fn from_resume_source(
-        origin: ResumeSource,
+        source: ResumeSource,
         writer: &mut LogWriter,
     ) -> Result<Option<Self>, ArchiverError> {
-        let ResumeSource::Detached { from, is_requested } = origin else { return Ok(None) };
+        let ResumeSource::Detached { from, is_requested } = source else { return Ok(None) };
         let detached = Self { from, since: Instant::now() };
         if !is_requested {
             return Err(detached.mark_backup_requested(writer).await);

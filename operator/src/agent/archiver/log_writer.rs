@@ -112,16 +112,16 @@ impl LogWriter {
         }
     }
 
-    /// Fails if the cluster cannot have written this log: its `history` differs, or its `revision` is behind the log.
+    /// Fails if the cluster cannot have written this log: its `cluster_history` differs, or its `revision` is behind the log.
     pub(super) fn check_same_cluster(
         &self,
-        history: HistoryId,
+        cluster_history: HistoryId,
         revision: i64,
     ) -> Result<(), ArchiverError> {
         let (last, known) = (self.last_revision(), self.history);
-        if history != known {
+        if cluster_history != known {
             let what = format!(
-                "the cluster has ID and recovery count {history}, but the log was written for {known}"
+                "the cluster has ID and recovery count {cluster_history}, but the log was written for {known}"
             );
             return Err(ArchiverError::OtherHistory(what));
         }

@@ -98,11 +98,11 @@ pub(super) async fn find_resume_position(
     }
 }
 
-/// Returns the highest revision that the log files in `spans` skip, or 0 if they run without a gap from revision 1.
-fn last_missing_revision(mut spans: Vec<LogFileRange>) -> i64 {
-    spans.sort_unstable();
+/// Returns the highest revision that the log files in `file_ranges` skip, or 0 if they run without a gap from revision 1.
+fn last_missing_revision(mut file_ranges: Vec<LogFileRange>) -> i64 {
+    file_ranges.sort_unstable();
     let (mut start, mut end) = (0, 0);
-    for span in spans {
+    for span in file_ranges {
         if span.first > end + 1 {
             start = span.first - 1;
         }

@@ -28,10 +28,10 @@ const MAX_FAILED_DELETES: usize = 3;
 pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,
-    current: HistoryId,
+    current_history: HistoryId,
     now: Timestamp,
 ) {
-    let expired = match expired_log_files(store, job, current, now).await {
+    let expired = match expired_log_files(store, job, current_history, now).await {
         Ok(expired) => expired,
         Err(error) => {
             warn!(%error, "failed to list expired change log files");
@@ -59,7 +59,7 @@ pub(super) async fn prune_change_log(
 async fn expired_log_files(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,
-    current: HistoryId,
+    current_history: HistoryId,
     now: Timestamp,
 ) -> Result<Vec<Path>, CatalogError> {
     let kept = job.log_hours.map(SignedDuration::from_hours);
@@ -85,7 +85,7 @@ async fn expired_log_files(
         let Some((history, span)) = LogFileRange::parse_path(file) else { return false };
         let Some(coverage) = histories.get(&history) else { return false };
         // The current history has not ended, however long the archiver was down.
-        let is_over = history != current && coverage.until < oldest;
+        let is_over = history != current_history && coverage.until < oldest;
         is_over || span.last <= coverage.base_backup_revision_at(oldest)
     };
     Ok(files.into_iter().filter(is_expired).collect())
@@ -102,8 +102,8 @@ struct BackupsAndLogEnd {
 impl BackupsAndLogEnd {
     /// Returns the revision of the backup that a restore to the given time starts from: the newest one at or before
     /// that time. Falls back to the oldest backup, or to 0 if there are no backups.
-    fn base_backup_revision_at(&self, oldest: Timestamp) -> i64 {
-        let below = self.backups.iter().filter(|(time, _)| *time <= oldest).max();
+    fn base_backup_revision_at(&self, restore_time: Timestamp) -> i64 {
+        let below = self.backups.iter().filter(|(time, _)| *time <= restore_time).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)
     }
 }

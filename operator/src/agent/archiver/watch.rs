@@ -25,18 +25,18 @@ pub(super) struct RevisionWatch {
 }
 
 impl RevisionWatch {
-    /// Watches all keys, starting at revision `from`. If `in_fragments` is true, etcd splits large responses.
+    /// Watches all keys, starting at revision `start_revision`. If `in_fragments` is true, etcd splits large responses.
     ///
     /// Set `in_fragments` only as a last resort. The time that etcd needs to split a response is quadratic in the
     /// number of events (`sendFragments` in `v3rpc/watch.go`): over a minute for a delete of 100,000 keys.
     pub(super) async fn open(
         client: &Client,
-        from: i64,
+        start_revision: i64,
         in_fragments: bool,
     ) -> Result<Self, ConnectionError> {
         let largest = if in_fragments { MAX_FRAGMENT_BYTES } else { MAX_UNFRAGMENTED_BYTES };
         let mut client = client.watch_client().max_decoding_message_size(largest);
-        let options = WatchOptions::new().with_all_keys().with_start_revision(from);
+        let options = WatchOptions::new().with_all_keys().with_start_revision(start_revision);
         let options = if in_fragments { options.with_fragment() } else { options };
         let responses = client.watch("", Some(options)).await?;
         Ok(Self { responses, partial: Vec::new() })
