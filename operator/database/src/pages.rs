@@ -30,7 +30,7 @@ pub enum ReadError {
     #[error("the database is damaged: page {0} {1}")]
     Page(u64, &'static str),
     /// A row in this bucket is not in etcd's format.
-    #[error("the database is damaged: bucket {0} has an entry that is not in etcd's format")]
+    #[error("the database is damaged: the {0:?} bucket has an entry that is not in etcd's format")]
     Row(&'static str),
 }
 
@@ -85,7 +85,7 @@ impl Page {
         (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
     }
 
-    /// Returns the key-value pair at index `index` of this leaf page, and `true` if the value is a nested bbolt bucket.
+    /// Returns the key-value pair at `index` in this leaf page, and whether the value is a nested bbolt bucket.
     pub(super) fn leaf_row(&self, index: usize) -> Result<(Row, bool), ReadError> {
         let element = PAGE_HEADER_SIZE + index * PAGE_ELEMENT_SIZE;
         let field = |n: usize| u32_at(&self.bytes, element + 4 * n);

@@ -12,8 +12,8 @@ use crate::pages::{META_RECORD_SIZE, MetaPage, PAGE_HEADER_SIZE, Page, ReadError
 
 /// Number of bytes of child pages to fetch in one request. At least one page is always fetched.
 const READ_AHEAD_BYTES: u64 = 256 << 10;
-/// The maximum size of a page including its overflow pages. A larger page is treated as corrupt. The limit leaves ample
-/// room for four values of 10 MiB, the largest that etcd recommends, in one page.
+/// The maximum size of a bbolt page, including its overflow pages. A larger page is treated as corrupt. Valid pages are
+/// far smaller: even four values of etcd's recommended maximum size (10 MiB) take only 40 MiB.
 const MAX_PAGE_BYTES: u64 = 256 << 20;
 /// Maximum tree depth. No real file is this deep, so a deeper tree is corrupt.
 const MAX_TREE_DEPTH: usize = 24;
@@ -72,7 +72,7 @@ impl Database {
         while let Some((row, is_bucket)) = rows.next_row_with_bucket_flag().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
             let damaged = |what| ReadError::Page(self.root.page, what);
-            let page = page.ok_or(damaged("has a root entry that is not a bucket"))?;
+            let page = page.ok_or(damaged("should list only buckets, but has another entry"))?;
             if found.len() == MAX_BUCKETS {
                 return Err(damaged("has too many buckets"));
             }
@@ -120,7 +120,7 @@ impl Database {
         self.read_with_overflow(page, first).await
     }
 
-    /// Parses page number `page_number`. `first_page` is its first block; its overflow pages, if any, are fetched here.
+    /// Parses a page whose start has already been read into `first_page`. Fetches the rest if it has overflow pages.
     async fn read_with_overflow(&self, page_number: u64, first_page: Bytes) -> Result<Page, ReadError> {
         let more = Page::overflow_page_count(&first_page);
         if more == 0 {
@@ -147,7 +147,7 @@ struct CursorLevel {
     page: Page,
     /// Index of the next row or child pointer in `page`.
     next: usize,
-    /// Prefetched data for the child pages to visit next: each child's first page, without its overflow pages.
+    /// The prefetched child pages that the cursor visits next. Their overflow pages are not prefetched.
     ahead: VecDeque<Bytes>,
 }
 
@@ -157,7 +157,7 @@ impl RowCursor<'_> {
         match self.next_row_with_bucket_flag().await? {
             Some((_, true)) => {
                 let page = self.levels.last().map_or(0, |level| level.page.number);
-                Err(ReadError::Page(page, "has a nested bucket"))
+                Err(ReadError::Page(page, "has a nested bucket, which etcd never creates"))
             }
             entry => Ok(entry.map(|(row, _)| row)),
         }
@@ -180,7 +180,10 @@ impl RowCursor<'_> {
             } else {
                 let page = level.next_child_page(self.database).await?;
                 if depth == MAX_TREE_DEPTH || page.count == 0 {
-                    let what = "has an empty child page or is too deep in the B+ tree";
+                    let what = match page.count {
+                        0 => "has an empty child page",
+                        _ => "is nested too deeply in the B+ tree",
+                    };
                     return Err(ReadError::Page(level.page.number, what));
                 }
                 self.levels.push(CursorLevel { page, next: 0, ahead: VecDeque::new() });

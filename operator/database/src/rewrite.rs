@@ -28,9 +28,10 @@ const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// The amount added to the last revision to get a restored cluster's starting revision, if `RewriteOptions::begin_at`
-/// is unusable. `begin_at` is derived from a clock, so a wrong clock can put it at or below the last revision. Starting
-/// there would make revisions go backwards.
+/// How far a restore raises the revision if the requested starting revision (`RewriteOptions::begin_at`) is too low.
+///
+/// A restored cluster must start above the last restored revision. The requested revision is derived from the current
+/// time, so a wrong clock can make it too low.
 const FALLBACK_REVISION_INCREASE: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -41,8 +42,8 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// The revision to compact at: key versions that were overwritten at or before it are dropped. Applies only when
-    /// writes are replayed. Ignored if `begin_at` is set, because all overwritten versions are then dropped.
+    /// The revision at which to compact the output. Used only by [`rewrite_with_replay`], when it replays writes.
+    /// Setting `begin_at` overrides this option and compacts the entire history.
     pub compact: Option<i64>,
 }
 
@@ -55,8 +56,8 @@ pub enum ReplayEntry {
     Lease(Lease),
 }
 
-/// A function that opens a stream of the writes to replay. A rewrite calls it once for each of its two passes.
-/// The rewrite skips the revisions in the stream that it already has.
+/// A function that opens a stream of the writes to replay onto a snapshot. It is called once per pass over the data.
+/// The stream may include revisions that the snapshot already has; those are skipped.
 pub type ReplaySource<'a> = dyn Fn() -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>>
     + Send
     + Sync
@@ -76,10 +77,9 @@ pub enum RewriteError {
         /// The newest revision that can be restored.
         last: i64,
     },
-    /// The writes up to this target revision use more leases than a rewrite can track.
+    /// The data to restore uses more leases than a rewrite can track. The value is the restore's target revision.
     #[error(
-        "cannot restore the database, because the writes up to the restore target use too many \
-         different leases (the limit is {MAX_TRACKED_LEASES})"
+        "the data to restore uses too many etcd leases (the limit is {MAX_TRACKED_LEASES})"
     )]
     Leases(i64),
     /// The changes to replay cannot be read.
@@ -181,8 +181,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Merges `rows` and `extra_rows` in key order and writes the result. Each row in `extra_rows` comes with an overwrite flag. If
-    /// a key is in both inputs, the row from `extra_rows` is written only if its flag is true.
+    /// Writes `rows` and `extra_rows`, merged in key order. Each extra row is a `(row, overwrite)` pair. If both inputs
+    /// have the same key, the extra row wins only if `overwrite` is true.
     async fn merge_rows(
         &mut self,
         mut rows: RowCursor<'_>,
@@ -212,11 +212,11 @@ struct Rewriter<'a> {
     live: Option<(i64, LiveVersions)>,
 }
 
-/// The key versions that survive compaction. Maps the digest of each key to the revision of its latest version. Like
-/// etcd's own key index, the map is small enough to keep in memory.
+/// The key versions that survive compaction, as a map from key hash to `(last put, tombstone)`. Like etcd's own key
+/// index, the map fits in memory.
 ///
-/// The optional second revision is that of a tombstone, for a key that was deleted exactly at the compaction revision.
-/// etcd releases differ in whether they keep that tombstone or the version before it, so the rewrite keeps both.
+/// The tombstone is set only if the key was deleted exactly at the compaction revision. Some etcd releases then keep
+/// the tombstone and others keep the last put, so the rewrite keeps both.
 type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(entry: &KeyAndLease) -> [u8; 16] {
@@ -347,7 +347,8 @@ impl Rewriter<'_> {
         Ok((last, leases))
     }
 
-    /// Appends the replayed writes after revision `snapshot_revision`, and returns the new last revision.
+    /// Copies the writes newer than `snapshot_revision` from `replay_source` to `writer`, up to the target revision.
+    /// Adds their leases to `leases`, and returns the last revision reached.
     async fn replay_writes(
         &self,
         replay_source: &ReplaySource<'_>,
@@ -395,11 +396,13 @@ impl Rewriter<'_> {
     }
 }
 
-/// Maps each lease ID to its granted TTL in seconds, if known. IDs are `u64` to match the `lease` bucket's order.
+/// Maps each lease ID to its granted TTL in seconds, if known. The IDs are unsigned so that the map sorts them in the
+/// same order as etcd's `lease` bucket, which compares their bytes.
 type LeaseTtls = BTreeMap<u64, Option<i64>>;
 
-/// Records in `leases` that the rewritten database must contain lease `id`. An `id` of 0 means no lease and is ignored.
-/// Fails if `leases` already has [`MAX_TRACKED_LEASES`] entries. `target_revision`, the target revision, is used only in that error.
+/// Adds lease `id` to the leases that the rewritten database must contain. Ignores 0, which means no lease.
+///
+/// Fails if there are already [`MAX_TRACKED_LEASES`] leases. `target_revision` is used only for that error.
 fn track_lease(leases: &mut LeaseTtls, id: i64, target_revision: i64) -> Result<(), RewriteError> {
     if leases.len() == MAX_TRACKED_LEASES {
         return Err(RewriteError::Leases(target_revision));

@@ -26,7 +26,7 @@ pub const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 
 pub const AUTH_ENABLED_KEY: &str = "authEnabled";
 
-/// The key of a row in the `key` bucket: an MVCC revision and a tombstone marker.
+/// The MVCC revision of one write, and whether the write is a deletion. etcd indexes its `key` bucket by this value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Revision {
     /// The revision of the transaction.
@@ -108,7 +108,8 @@ pub struct WriteEvent {
 }
 
 impl WriteEvent {
-    /// Returns the row that etcd stores for this write, where `sub` is its index within the revision.
+    /// Encodes this write as a row of etcd's `key` bucket. `sub` is the sub-revision: the write's index within its
+    /// transaction.
     #[must_use]
     pub fn to_row(&self, sub: i64) -> Row {
         let is_deletion = self.is_deletion;

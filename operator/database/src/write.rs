@@ -125,8 +125,10 @@ impl DatabaseWriter {
         self.append_to_node(level, item);
     }
 
-    /// Writes the full node at tree `level` as a page. If it is a branch node, its last child is held back and becomes
-    /// the first child of the next node at that level. This ensures that the next node gets at least two children.
+    /// Writes the full node at tree `level` as a page, to make room for a new entry.
+    ///
+    /// A branch node first gives its last child to the next node. Otherwise the new entry could end up as that node's
+    /// only child, and every branch needs at least two.
     fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
             return self.flush_node(level);
@@ -199,7 +201,8 @@ impl DatabaseWriter {
         page
     }
 
-    /// Appends a page and returns the number of pages that it occupies, including overflow.
+    /// Appends a page header and `content` to the output. Returns the number of pages used, which is more than one if
+    /// `content` needs overflow pages.
     fn write_page(&mut self, page_number: u64, flags: u16, element_count: usize, content: &[u8]) -> u64 {
         let pages = (PAGE_HEADER_SIZE + content.len()).div_ceil(self.page_size);
         let begin = self.ready.len();

@@ -1,7 +1,7 @@
 //! The `approve` command: lists the actions that await the user's approval, and approves one by setting its annotation.
 //!
-//! Invariant: an action can be approved only while the cluster's status lists it as pending. This matters because the
-//! status is where the user learns what the action will do.
+//! Invariant: an action cannot be approved in advance. The cluster's status must first list it as pending, so that the
+//! user can read there what the action will do.
 
 use std::fmt::Write;
 

@@ -151,8 +151,8 @@ fn set_proxy(config: &mut Config, kubeconfig_proxy: Option<String>) -> Result<()
     Ok(())
 }
 
-/// Loads the kubeconfig file `explicit_path`, if given. Otherwise merges the existing files that `KUBECONFIG` lists, or loads
-/// `~/.kube/config` if that variable is unset or empty. Returns `None` if this search finds no file.
+/// Loads the kubeconfig from `explicit_path`, if given. Otherwise merges the existing files that `KUBECONFIG` lists, or
+/// loads `~/.kube/config` if that variable is unset or empty. Returns `None` if this search finds no file.
 fn load_kubeconfig(explicit_path: Option<&PathBuf>) -> Result<Option<Kubeconfig>, KubeconfigError> {
     if let Some(file) = explicit_path {
         return read_kubeconfig(file).map(Some);

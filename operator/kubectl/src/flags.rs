@@ -27,7 +27,7 @@ fn parse_cluster_name(argument: &str) -> Result<String, String> {
         None => Ok(argument.to_owned()),
         Some((kind, name)) if is_cluster_kind(kind) => Ok(name.to_owned()),
         Some((kind, _)) => {
-            Err(format!("{kind} is not an EtcdCluster; pass NAME or etcdcluster/NAME"))
+            Err(format!("resource type {kind:?} is not supported; pass NAME or etcdcluster/NAME"))
         }
     }
 }
@@ -53,9 +53,9 @@ fn parse_timeout(argument: &str) -> Result<Timeout, InvalidTimeout> {
     Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 
-/// Defines `--kube-as`, the `shell` command's flag for Kubernetes impersonation. In that command, `--as` names the etcd
-/// user instead. `--kube-as` reuses the clap ID of the global `--as` flag, so that it replaces that flag and its value
-/// still ends up in [`ConnectFlags`].
+/// Defines `--kube-as`, which replaces kubectl's `--as` flag in the `shell` command. There, `--as` names the etcd user.
+///
+/// `--kube-as` has the same clap ID as the global `--as`, so clap stores its value in the same [`ConnectFlags`] field.
 fn kube_impersonation_flag() -> Arg {
     let flag = Arg::new("impersonate").long("kube-as").value_name("USER");
     flag.help("Kubernetes user to impersonate")

@@ -157,7 +157,7 @@ impl Session {
     }
 }
 
-/// Sets or removes an annotation, unless the cluster has changed since `cluster` was read. Returns whether it was written.
+/// Sets or removes an annotation on `cluster`. Returns `false` without writing if its `resourceVersion` is outdated.
 pub(crate) async fn annotate_if_unchanged(
     api: &Api<EtcdCluster>,
     cluster: &EtcdCluster,

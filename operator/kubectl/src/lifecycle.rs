@@ -75,7 +75,8 @@ pub async fn fence(
     ))
 }
 
-/// Returns `member`'s full name and the new list of fenced members, which includes `member` only if `should_fence` is true.
+/// Computes the fence annotation with `member` added (if `should_fence`) or removed. Returns the member's full name and
+/// the new annotation value.
 fn updated_fence_annotation(
     cluster: &EtcdCluster,
     member: &str,
@@ -103,7 +104,7 @@ fn updated_fence_annotation(
 }
 
 fn paused_message_suffix(cluster: &EtcdCluster) -> &'static str {
-    if cluster.is_paused() { ", but not until you resume the cluster" } else { "" }
+    if cluster.is_paused() { ". The cluster is paused, so you must resume it first" } else { "" }
 }
 
 /// Finds a member by its full name (`demo-1`) or its ordinal (`1`).

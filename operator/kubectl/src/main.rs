@@ -89,7 +89,7 @@ async fn run(cli: Cli) -> Result<ExitCode, PluginError> {
     print_to_stdout(text.trim_end())
 }
 
-/// Prints `prompt` and returns whether to proceed. If `assume_yes` (the `--yes` flag) is set, returns true without asking.
+/// Prints `prompt` and returns whether to proceed. With `assume_yes` (the `--yes` flag), returns true without asking.
 /// Otherwise asks the user, or returns false if stdin is not a terminal.
 fn ask_to_confirm(prompt: &str, assume_yes: bool) -> bool {
     if assume_yes || !io::stdin().is_terminal() {

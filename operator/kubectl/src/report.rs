@@ -41,7 +41,7 @@ pub async fn build_report(session: &Session, name: &str) -> Result<String, Plugi
 }
 
 fn format_read_error(error: &kube::Error) -> String {
-    format!("failed to read: {}\n", error_chain_to_string(error))
+    format!("failed to read the data for this section: {}\n", error_chain_to_string(error))
 }
 
 fn write_heading(text: &mut String, title: &str) {

@@ -72,9 +72,9 @@ pub async fn restore_with_timeout(
         ))
     })?;
     let prompt = format!(
-        "EtcdCluster {name} in namespace {}{to}. The operator first takes a safety backup of the \
-         current data. Writes made after the safety backup will be lost, and the cluster is \
-         unavailable until the restore finishes",
+        "EtcdCluster {name} in namespace {}{to}. This replaces all current data. The operator \
+         first saves that data in a safety backup, but writes made after the safety backup will \
+         be lost. The cluster is unavailable until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -156,9 +156,9 @@ async fn check_and_describe_backup(
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {
         let (phase, why) = (format!("{:?}", status.phase), status.message.unwrap_or_default());
+        let separator = if why.is_empty() { "" } else { ": " };
         return fail_with_message(format!(
-            "EtcdBackup {backup} is not complete (its phase is \
-            {phase}). {why}"
+            "EtcdBackup {backup} is not complete (its phase is {phase}){separator}{why}"
         ));
     }
     let options = cluster.spec.backup.as_ref();

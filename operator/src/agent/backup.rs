@@ -1,10 +1,13 @@
 //! Takes a full backup: downloads a member's snapshot, checks and uploads it, writes the manifest (a JSON metadata
 //! file), and deletes expired backups.
 //!
-//! Invariants: the backup has every write acknowledged before the agent started. The manifest is written last. A backup
-//! already in the store is not taken again. An earlier cluster's backup of the same name counts as already in the store
-//! in only two cases: `--only-found` is set, or the EtcdBackup was created soon after the current EtcdCluster (see
-//! `REUSE_EARLIER_BACKUP_WITHIN`).
+//! Invariants:
+//! - The backup has every write acknowledged before the agent started.
+//! - The manifest is written last.
+//! - A backup that is already in the store is not taken again.
+//!
+//! A recreated EtcdCluster may find its predecessor's backups in the store. Such a backup is reused only if
+//! `--only-found` is set, or if the EtcdBackup was created soon after the cluster (`REUSE_EARLIER_BACKUP_WITHIN`).
 
 use std::sync::Arc;
 
@@ -90,8 +93,9 @@ async fn take_and_upload_backup(
     })
 }
 
-/// Returns the requested backup if the store already has it. An earlier agent pod may have stored the backup without
-/// its result reaching the operator. Or the EtcdBackup may have been recreated with its cluster, and lost its status.
+/// Returns the requested backup if the store already has it. This can happen in two ways:
+/// - An earlier agent pod stored the backup, but its result never reached the operator.
+/// - The EtcdBackup was recreated along with its cluster, and lost the status that marked it as complete.
 pub(super) async fn find_existing_backup(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -130,40 +134,48 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `job` asks for the existing backup `stored` instead of a new one. Both have the same name and cluster.
+/// Whether `stored`, a backup with the same name and cluster, already fulfills `job`.
 ///
-/// True if the two request times are equal. Recreating an EtcdBackup gives it a later request time, so a later `job`
-/// also matches in three cases: (1) `job.only_found` forbids a new backup, (2) both backups are scheduled, or (3) the
-/// stored backup is ahead of the cluster's current `cluster_revision`.
+/// It does if both were requested at the same time, which means that `job` is a retry.
+///
+/// A later `job` may come from a recreated EtcdBackup. It counts as fulfilled if any of these holds:
+/// - `job.only_found` forbids taking a new backup.
+/// - Both are scheduled backups.
+/// - `stored` has a higher revision than the cluster has now.
 fn is_request_for_stored_backup(job: &BackupJob, cluster_revision: i64, stored: &Manifest) -> bool {
     let is_known = job.only_found || (stored.scheduled && job.keep.is_some());
     let is_copy = stored.time < job.time && (is_known || stored.revision > cluster_revision);
     stored.time == job.time || is_copy
 }
 
-/// Whether the backup `stored`, taken by another cluster with the same name, is older than the current cluster. Only
-/// such a backup may be reused. A newer one may come from a cluster that is still running and shares the store.
+/// Whether the backup `stored` was requested before the current cluster was created.
+///
+/// Another cluster's backup may be reused only in that case. A newer backup may belong to a cluster of the same name
+/// that is still running and shares the store.
 fn backup_predates_cluster(job: &BackupJob, stored: &Manifest) -> bool {
     stored.time < job.cluster_since.unwrap_or(job.time)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BackupRequestIntent {
-    /// The request is for the backup that an earlier cluster stored under this name, so that backup is reused.
+    /// The EtcdBackup refers to a backup stored before the cluster was recreated. The agent reuses that backup.
     Same,
-    /// The request could be for an earlier cluster's backup of this name, or for a new backup. The agent fails instead
-    /// of guessing, because a wrong guess would show only when the user restores the backup.
+    /// The EtcdBackup may ask for a new backup, or refer to one stored before the cluster was recreated. If such a
+    /// backup exists, the agent fails: a wrong guess would go unnoticed until the user restores the wrong data.
     Unclear,
-    /// The request is for a new backup, and only happens to have the same name as an earlier cluster's backup.
+    /// The EtcdBackup asks for a new backup. The agent ignores backups stored before the cluster was recreated.
     Other,
 }
 
-/// An EtcdBackup created within this time after its EtcdCluster is assumed to have been re-applied with the cluster. If
-/// an earlier cluster of the same name stored a backup with that name, the stored backup is reused.
+/// The cluster age below which a new EtcdBackup reuses a stored backup of the same name.
+///
+/// After a disaster, users recreate an EtcdCluster and its EtcdBackups together from their manifests. Those EtcdBackups
+/// refer to the previous cluster's backups.
 const REUSE_EARLIER_BACKUP_WITHIN: SignedDuration = SignedDuration::from_mins(10);
-/// An EtcdBackup created at least this long after its EtcdCluster is treated as a request for a new backup. An
-/// EtcdBackup created sooner may be an old object that the user re-applied after a disaster, and may thus refer to a
-/// backup that is already in the store.
+/// The cluster age from which a new EtcdBackup is assumed to ask for a new backup.
+///
+/// While the cluster is younger, the user may still be re-applying old manifests after a disaster. An EtcdBackup may
+/// then refer to a backup of the previous cluster.
 const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.

@@ -20,24 +20,26 @@ pub enum BackupError {
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] CatalogError),
-    /// The backup to reuse is ambiguous: several earlier clusters of the same name each have a backup with this name.
+    /// The store has several backups with the requested name, so the agent cannot choose one to reuse. Each belongs to
+    /// a different earlier EtcdCluster with this cluster's name.
     #[error(
         "the store has several backups with this name: {}. To take a new backup, choose another \
          name", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "the backup name is taken: an earlier cluster of the same name already stored backup {0}. To back up \
-         the current data, choose another name for the EtcdBackup. To restore the stored backup, \
-         create a new cluster whose spec.bootstrap.restore refers to it"
+        "the backup name is taken: the store already has backup {0}, from before this cluster \
+         was recreated. To back up the current data, choose another name for the EtcdBackup. \
+         To restore the stored backup, create a new cluster whose spec.bootstrap.restore refers to it"
     )]
     Unclear(Box<StoredBackup>),
-    /// The EtcdBackup is older than the cluster, so it must refer to an existing backup, but none was found.
+    /// The store lacks the backup that the EtcdBackup refers to. No new backup is taken, because the EtcdBackup is
+    /// older than the cluster and so stands for an earlier cluster's data.
     #[error(
-        "this backup is not among the stored backups of cluster {0}. The EtcdBackup predates the \
-         cluster, so it refers to earlier data. No new backup is taken. To restore a backup stored \
-         elsewhere, create a cluster whose spec.bootstrap.restore names the original store, prefix, \
-         namespace and cluster name"
+        "the store has no backup with this name for cluster {0}. No new backup is taken, because \
+         this EtcdBackup is older than the cluster. If the backup is stored elsewhere, restore it \
+         into a new cluster: set the original store, prefix, namespace and cluster name in \
+         spec.bootstrap.restore"
     )]
     NotFound(String),
     #[error(transparent)]
@@ -61,13 +63,15 @@ pub enum BackupError {
         member: String,
         /// The last revision in the snapshot.
         sent: i64,
-        /// The member's revision just before the snapshot, according to a linearizable read.
+        /// The revision that the member had reached before the snapshot was requested.
         confirmed: i64,
     },
-    /// An in-place restore is planned after this backup, but the store lacks usable files for the restore's target.
+    /// The files needed for an in-place restore are missing or unusable. The safety backup that precedes the restore
+    /// checks them.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchError>),
-    /// No key decrypts the files for the restore that follows this backup. Reported even if the backup also failed.
+    /// The files needed for an in-place restore cannot be decrypted. The safety backup that precedes the restore checks
+    /// them. This error takes precedence over a failure of the safety backup itself.
     #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchError>),
     #[error("failed to compress or encrypt the snapshot")]

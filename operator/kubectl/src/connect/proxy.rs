@@ -10,7 +10,7 @@ use std::net::IpAddr;
 )]
 pub(super) struct InvalidProxy;
 
-/// Returns the proxy that the environment sets for a server, or `None` for a direct connection.
+/// Returns the proxy URL for a server according to `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`, or `None` for no proxy.
 pub(super) fn proxy_from_env(
     scheme: &str,
     host: &str,

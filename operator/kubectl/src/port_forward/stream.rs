@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
 pub struct ForwardedStream {
     bytes: DuplexStream,
-    /// Resolves to the kubelet's error message, if there is one. Taken when the stream ends, which leaves `None`.
+    /// A future for the kubelet's error message, if it sends one. `None` after the stream has ended.
     error: Option<BoxFuture<'static, Option<String>>>,
 }
 

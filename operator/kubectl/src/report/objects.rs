@@ -94,8 +94,8 @@ fn to_redacted_yaml(mut object: Value) -> String {
 /// tools may store whole manifests in them.
 const KEPT_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
-/// The container fields whose values are redacted in the diagnostic report, because they may hold passwords. The etcd
-/// container is an exception: there, only `env` is redacted.
+/// The container fields that may hold passwords, and are therefore redacted in the diagnostic report. In the etcd
+/// container, only `env` is redacted.
 const SENSITIVE_FIELDS: [&str; 4] = ["args", "command", "env", "httpHeaders"];
 
 /// Redacts possible secrets, including those in JSON stored as a string, and removes `managedFields`.
@@ -126,7 +126,8 @@ fn redact_object(object: &mut Value) {
     }
 }
 
-/// Replaces every value with a placeholder, except for `name` and `valueFrom`.
+/// Replaces every scalar in a JSON tree with a placeholder. Keeps `name` and `valueFrom` fields, so that the report
+/// still shows which environment variables are set and where they come from.
 fn redact_values(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(redact_values),

@@ -1,8 +1,8 @@
 //! Submits a restore request, and waits until the operator accepts or rejects it.
 //!
-//! Invariant: every write to the EtcdCluster has a precondition: the `resourceVersion` of the last watch event. If the
-//! operator has just started the restore, an attempt to withdraw the request therefore fails. The precondition also
-//! keeps the plugin from acting on a status that is older than its own last write.
+//! Invariant: the plugin writes to the EtcdCluster only if its `resourceVersion` is unchanged since the last watch
+//! event. So the plugin never acts on an outdated status. For example, it cannot withdraw a request that the operator
+//! has just started to carry out.
 
 use std::time::Duration;
 
@@ -34,11 +34,11 @@ enum RestoreRequestError {
          possibly because of another restore. Check the cluster with `kubectl etcd status`"
     )]
     ClusterReplaced,
-    #[error("the EtcdCluster was deleted")]
+    #[error("the EtcdCluster was deleted while this command was running")]
     Deleted,
     #[error(
-        "no restore was requested, because the operator has not yet cleared an earlier request from \
-         the EtcdCluster's status. Check that the operator is running, and try again"
+        "no restore was requested: the EtcdCluster's status still shows an earlier request, \
+         which the operator must clear first. Check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]
@@ -199,8 +199,8 @@ impl RestoreRequest<'_> {
         }
     }
 
-    /// Sets the restore annotation to `value`, or removes it for `None`. Writes nothing and returns `false` if the
-    /// EtcdCluster has changed since `cluster` was read.
+    /// Sets the restore annotation to `value`, or removes it for `None`. Returns `false` without writing if the
+    /// `resourceVersion` of `cluster` is outdated.
     async fn set_restore_annotation(
         &mut self,
         cluster: &EtcdCluster,

@@ -53,8 +53,8 @@ pub(super) fn restore_verdict<'a>(
     pending.map_or(Absent, |it| Pending(&it.message))
 }
 
-/// Whether a restore is running, according to the reason of the `Progressing` or the `Degraded` condition.
-/// `Progressing` alone is not enough, because its reason may name the current step of the restore instead.
+/// Whether the `Progressing` or `Degraded` condition has the reason `Restoring`. Both are checked, because
+/// `Progressing` has a different reason during some steps of a restore.
 pub(super) fn is_restoring(status: &EtcdClusterStatus) -> bool {
     let says_restoring = |type_: &str| find_condition(status, type_, &[REASON_RESTORING]).is_some();
     says_restoring(PROGRESSING) || says_restoring(DEGRADED)

@@ -15,7 +15,7 @@ use crate::{
     PluginError, Session, fail_with_message, lifecycle, map_io_error, port_forward::PortForwarder,
 };
 
-/// How long to wait for the kubelet to report a pod as running whose member already serves.
+/// How long to wait for a healthy member's pod to leave the Pending phase. The kubelet can report the phase late.
 const POD_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 const POD_STATUS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -50,7 +50,10 @@ pub(super) async fn forward_local_ports_to_members(
     Ok(ports)
 }
 
-/// Lists the member pods. The operator asks etcd directly, so a cluster can be Ready while its pods are still Pending.
+/// Lists the member pods, after waiting up to [`POD_STATUS_TIMEOUT`] until no healthy member's pod is Pending.
+///
+/// The operator gets a member's health directly from etcd. It can therefore report the member as healthy before the
+/// kubelet reports the pod as Running.
 async fn member_pods_with_current_status(
     session: &Session,
     cluster: &EtcdCluster,

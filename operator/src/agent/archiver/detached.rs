@@ -1,12 +1,13 @@
-//! Handles a detached change log: a log that cannot be restored yet, because writes are missing between the last full
-//! backup and the start of the log.
+//! Handles a detached change log: a log that starts after a gap, and so is useless until the next full backup.
 //!
-//! The log normally starts at a full backup's revision. On a busy cluster, that revision may be compacted or far behind
-//! by the time the backup is uploaded. The archiver then starts a detached log at the current revision, and requests a
-//! second backup. The log is already running when the second snapshot is taken, so even a slow upload leaves no gap.
+//! A restore replays the log onto a full backup, so the log normally starts at that backup's revision. On a busy
+//! cluster, that revision may be compacted or far behind by the time the backup is uploaded. The archiver then:
 //!
-//! To request the backup, the archiver uploads an empty log file and exits with `EXIT_NEEDS_BACKUP`. When the restarted
-//! archiver finds the empty file, it knows that the request was already made.
+//! 1. Starts a detached log at the current revision, by uploading an empty log file.
+//! 2. Exits with `EXIT_NEEDS_BACKUP`, which asks the operator for another backup.
+//! 3. Restarts, sees from the empty file that it has already asked, and continues the log.
+//!
+//! The log starts before the new snapshot is taken, so even a slow upload leaves no gap.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,22 +21,25 @@ use super::{
     position::{ResumeSource, newest_backup_revision},
 };
 
-/// How long the archiver waits for a requested full backup before it asks again. The archiver asks by exiting, and that
-/// request is lost if its pod is deleted. The interval is over ten minutes because the kubelet delays the restart of a
-/// container that exits sooner.
+/// How long the archiver waits for a requested full backup before it asks again.
+///
+/// The archiver asks through its exit code, which the operator can miss if the pod is deleted. Exits are more than ten
+/// minutes apart to avoid the kubelet's restart backoff.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 #[derive(Clone, Copy)]
 pub(super) struct LogAwaitingBackup {
-    /// The revision just before this log starts. Restoring the log needs a full backup at or after this revision.
+    /// The oldest revision that the awaited full backup may have. The change log starts at `from + 1`.
     from: i64,
     since: Instant,
 }
 
 impl LogAwaitingBackup {
-    /// Returns `Some` if `source` is a change log that is still waiting for a full backup, and `None` otherwise. If
-    /// that backup has not been requested yet, returns an error instead. The error makes the archiver exit, which is
-    /// how it asks the operator for a backup.
+    /// Starts waiting for a full backup if the change log that the archiver resumes needs one. Otherwise returns
+    /// `None`.
+    ///
+    /// # Errors
+    /// Fails if the backup has not been requested yet. The archiver then exits with a code that requests it.
     pub(super) async fn from_resume_source(
         source: ResumeSource,
         writer: &mut LogWriter,
@@ -47,14 +51,17 @@ impl LogAwaitingBackup {
         }
         info!(
             from_revision = from,
-            "the change log cannot be restored until the next full backup is complete"
+            "the change log has a gap, so new writes cannot be restored until the next full \
+             backup is complete"
         );
         Ok(Some(detached))
     }
 
-    /// Whether the store now has the full backup that this log needs in order to be restorable. `writer` must hold no
-    /// buffered writes. After [`BACKUP_REQUEST_INTERVAL`] without such a backup, returns an error. The error makes the
-    /// archiver exit, which requests the backup again.
+    /// Whether the store now has a full backup that this log can be replayed onto. Flush `writer` before calling this.
+    ///
+    /// # Errors
+    /// Fails if the backup is still missing after [`BACKUP_REQUEST_INTERVAL`]. The archiver then exits with a code that
+    /// requests the backup again.
     pub(super) async fn has_base_backup(
         self,
         store: &Arc<dyn ObjectStore>,

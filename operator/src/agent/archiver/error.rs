@@ -33,7 +33,7 @@ pub enum ArchiverError {
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(
         "the cluster does not match the change log in the store: {0}. If the cluster was recovered \
-         from quorum loss, run the archiver with a higher --recoveries"
+         from quorum loss, set the archiver's --recoveries flag to the number of recoveries so far"
     )]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.
@@ -68,8 +68,8 @@ impl ArchiverError {
         matches!(self, Self::NoBackup(_) | Self::Damaged(..))
     }
 
-    /// Whether the archiver failed because its pod has no cloud workload identity. Restarting the container cannot
-    /// help: an identity added to the ServiceAccount is injected only into new pods.
+    /// Whether the pod must be recreated to fix this error. This is the case if the pod has no cloud workload identity,
+    /// because Kubernetes injects an identity only when it creates a pod.
     pub(in super::super) fn needs_new_pod(&self) -> bool {
         matches!(self, Self::Store(StoreError::NoIdentity(_) | StoreError::NotIdentified(_)))
     }

@@ -1,6 +1,6 @@
 //! The log archiver's `/readyz` and `/metrics` endpoints.
 //!
-//! The archiver is ready if, at some point in the last three upload intervals, the store held all of etcd's writes.
+//! The archiver is ready while the backup store lags the cluster by at most three upload intervals.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 use crate::agent::SAVED_REVISION_METRIC;
 
-/// The archiver stays ready for at least this long without progress, so that brief delays do not fail its probe.
+/// The lower bound on how long the backup store may lag before the readiness probe fails. Without it, a short upload
+/// interval would let brief delays fail the probe.
 const MIN_READINESS_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone)]
@@ -43,7 +44,7 @@ impl ArchiverHealth {
         *saved = ArchiveProgress { at: Instant::now(), has_saved: true, revision, bytes, ..*saved };
     }
 
-    /// Sets the saved-revision metric to the highest revision that the store can restore. Does not affect readiness.
+    /// Publishes `revision` on `/metrics` as the highest revision that can be restored. Does not affect readiness.
     pub(super) fn set_restorable_revision(&self, revision: i64) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).revision = revision;
     }

@@ -36,19 +36,22 @@ pub(super) struct LogWriter {
     file: LogFileBuilder,
     /// When the current log file was started.
     started: Instant,
-    /// The time up to which every write that etcd acknowledged has reached this writer, whether uploaded or buffered.
+    /// The writer has received every write that etcd acknowledged before this time. Some may not be uploaded yet.
     until: Timestamp,
     /// The time up to which every write that etcd acknowledged has been uploaded to the backup store.
     stored: Timestamp,
-    /// The writes of the last archived revision, or empty if unknown. A new watch must deliver the same writes for it.
+    /// The writes of the last archived revision, or empty if unknown. After a reconnect, the archiver fetches that
+    /// revision again and compares the writes, to detect a cluster that has diverged from the log.
     writes: RevisionWrites,
-    /// A hash of the last archived revision, to verify a new watch. Set only when resuming an encrypted log.
+    /// A hash of the last archived revision's writes. Replaces `writes` after resuming an encrypted log, because the
+    /// archiver cannot decrypt the log to read them.
     fingerprint: Option<RevisionFingerprint>,
     recipients: Option<Recipients>,
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
-    /// The etcd version that took the full backup which this log continues. Used to detect a downgrade.
+    /// The etcd version of the newest full backup when the writer started. After a downgrade, etcd may be too old to
+    /// read that backup.
     base: Option<String>,
 }
 
@@ -112,7 +115,8 @@ impl LogWriter {
         }
     }
 
-    /// Fails if the cluster cannot have written this log: its `cluster_history` differs, or its `revision` is behind the log.
+    /// Checks that the connected cluster is the one that this log was written for. Its cluster ID and number of quorum
+    /// recoveries must match the log's. Its current `revision` must not be lower than the log's last revision.
     pub(super) fn check_same_cluster(
         &self,
         cluster_history: HistoryId,
@@ -121,7 +125,9 @@ impl LogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if cluster_history != known {
             let what = format!(
-                "the cluster has ID and recovery count {cluster_history}, but the log was written for {known}"
+                "the cluster has ID {:x} and quorum recovery count {}, but the log was written \
+                 for ID {:x} and count {}",
+                 cluster_history.cluster, cluster_history.recoveries, known.cluster, known.recoveries
             );
             return Err(ArchiverError::OtherHistory(what));
         }
@@ -152,8 +158,8 @@ impl LogWriter {
         Ok(self.append_with_leases(revisions, &ttls).await?)
     }
 
-    /// Appends `revisions` to the log. Before each revision, records the TTL of each lease that it uses, unless the
-    /// current file already has that TTL. Every file needs its own TTLs, because a restore may start at any file.
+    /// Appends `revisions` to the log, along with the TTLs of the leases that they use. Each log file repeats the TTLs
+    /// that it needs, because a restore may start at any file.
     async fn append_with_leases(
         &mut self,
         revisions: Vec<RevisionWrites>,
@@ -192,8 +198,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Whether `writes`, which a new watch resent for the last archived revision, match what was archived. `writes` may
-    /// be incomplete, because etcd may have compacted some of them.
+    /// Whether `writes` agree with the writes of the last archived revision. Missing writes can be tolerated, because
+    /// etcd may have compacted them before it resent the revision.
     fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
         if let Some(fingerprint) = self.fingerprint {
             return fingerprint == RevisionFingerprint::from_writes(writes);
@@ -202,7 +208,8 @@ impl LogWriter {
         known.is_empty() || writes.iter().all(|it| known.get(&it.kv.key) == Some(&it))
     }
 
-    /// Returns the TTL of each lease in `revisions`, by lease ID. Asks `member` for those that the log file lacks.
+    /// Returns the TTL of each lease that `revisions` use, by lease ID. Queries `member` for any TTL that is not
+    /// cached.
     async fn look_up_lease_ttls(
         &mut self,
         member: &MemberClient,

@@ -1,8 +1,9 @@
 //! The log archiver: watches a cluster and uploads every write to the backup store within seconds.
 //!
-//! Invariants: the archiver keeps no local state, so it can be killed at any time, and two archivers can run at once.
-//! Before it reports the store as up to date, it confirms with a linearizable read that it missed no write. When the
-//! archiver needs a new full backup to continue, it exits with an exit code that asks the operator for one.
+//! Invariants:
+//! - The archiver keeps no local state. It can be killed at any time, and two archivers can run at once.
+//! - It reports the store as up to date only after a linearizable read confirms that it missed no write.
+//! - If it cannot continue without a new full backup, it exits. The exit code asks the operator for the backup.
 
 mod detached;
 mod error;
@@ -39,7 +40,8 @@ const PERSISTENT_FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How often an empty log file is uploaded while the cluster is idle, to record that no writes happened.
 const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
-/// At startup, how long uploads wait for expired log files to be deleted, in case the backup volume is full.
+/// How long the archiver waits at startup for expired log files to be deleted. If the backup volume is full, uploads
+/// fail until the deletion has freed some space.
 const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 /// The archiver resumes a change log only if it is at most this many revisions behind the cluster. To let the archiver
@@ -47,8 +49,8 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
 /// revisions of 1 KB took 400 MB.
 const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
 
-/// After this many failed connections in a row, the archiver assumes that the cluster is down. It then publishes the
-/// highest restorable revision as a metric. Restarting a single member causes fewer failures than this.
+/// The number of consecutive failed connections after which the archiver assumes that the whole cluster is down.
+/// Restarting a single member causes fewer failures than this.
 const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
@@ -120,7 +122,8 @@ struct LogArchiver<'a> {
     recipients: Option<Recipients>,
     /// Buffers and uploads the change log. `None` until the archiver has reached a member and found where to resume.
     writer: Option<LogWriter>,
-    /// Whether etcd has failed to send the revisions after the log's end, because they were compacted or too large.
+    /// Whether an attempt to continue the log has failed because the next revisions were compacted or too large to
+    /// send.
     is_log_stuck: bool,
     /// The revision of the full backup that the writer started from. `None` if it continued an existing log.
     starting_backup: Option<i64>,
@@ -128,7 +131,7 @@ struct LogArchiver<'a> {
     detached: Option<LogAwaitingBackup>,
     /// Whether the next watch must ask etcd to split its responses, because an unsplit response was too large.
     needs_fragments: bool,
-    /// The number of failed connections since the last upload interval that completed.
+    /// The number of consecutive failed connections. Reset whenever the archiver has caught up with the cluster.
     failures: u32,
     /// When the archiver last confirmed, by a linearizable read, that it had received all of the cluster's writes.
     confirmed: Instant,
@@ -167,7 +170,7 @@ impl LogArchiver<'_> {
                 if self.needs_fragments =>
             {
                 Some(
-                    "the next revision is too large for etcd to send before the timeout".to_owned(),
+                    "the next transaction is so large that the etcd watch timed out".to_owned(),
                 )
             }
             _ => None,
@@ -199,9 +202,11 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection. When the count reaches [`OUTAGE_FAILURE_THRESHOLD`], publishes the highest revision
-    /// that can be restored from the store as a metric. The operator compares that revision with the surviving members'
-    /// revisions, to find out which has the newest data.
+    /// Counts a failed connection to etcd.
+    ///
+    /// After [`OUTAGE_FAILURE_THRESHOLD`] failures in a row, the cluster may need recovery. The operator must then know
+    /// whether the backup store or a surviving member has newer data. So the store's highest restorable revision is
+    /// published as a metric.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
         if self.failures == OUTAGE_FAILURE_THRESHOLD {
@@ -231,7 +236,8 @@ impl LogArchiver<'_> {
         else {
             return needed(format!(
                 "the store has no full backup taken since the cluster was last created, restored or \
-                 recovered. The cluster ID and recovery count are now {history}"
+                 recovered from quorum loss (cluster ID: {:x}, quorum recoveries: {})",
+                 history.cluster, history.recoveries
             ));
         };
         let (last, origin) = (position.last, position.origin);

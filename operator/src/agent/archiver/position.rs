@@ -24,41 +24,45 @@ pub(super) struct ResumePosition {
     pub(super) until: Timestamp,
     /// The writes of revision `last`, or empty if unknown. Used to check that the cluster still matches the log.
     pub(super) writes: RevisionWrites,
-    /// A hash of revision `last`, taken from the log file's name. Used instead of `writes` for an encrypted log, which
-    /// the archiver cannot read.
+    /// A hash of the writes in revision `last`. Set instead of `writes` if the log is encrypted: the archiver cannot
+    /// decrypt a log file, but can read this hash from the file's name.
     pub(super) fingerprint: Option<RevisionFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,
     pub(super) origin: ResumeSource,
 }
 
-/// What the log archiver resumes from: a full backup, a restorable change log, or a log that still needs a backup.
+/// Whether the log archiver resumes after a full backup or at the end of an existing change log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ResumeSource {
     /// The archiver resumes from the revision of a full backup.
     Backup,
     /// The archiver resumes at the end of a change log that is restorable, because it continues a stored full backup.
     Log,
-    /// The archiver resumes a log that is not restorable yet: it needs a full backup at revision `from` or later.
+    /// The archiver resumes a change log that has a gap ending at revision `from`. A restore cannot use the rest of the
+    /// log until there is a full backup at that revision or later.
     Detached {
         from: i64,
-        /// Whether the archiver has already asked for the missing backup. An empty last log file records that it has.
+        /// Whether the archiver has already requested the missing backup. True if the newest log file is empty, because
+        /// the archiver uploads an empty file with each request.
         is_requested: bool,
     },
 }
 
 impl ResumePosition {
-    /// Creates a position at revision `last`, without a record of that revision's writes.
+    /// Creates a position that resumes after revision `last`. The writes, fingerprint and etcd version are left unset.
     pub(super) fn new(last: i64, until: Timestamp, origin: ResumeSource) -> Self {
         Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
     }
 }
 
-/// Returns where the archiver resumes, or `None` if the store has no full backup and no change log for `history`.
+/// Finds the revision after which the archiver resumes. Returns `None` if the store has neither a full backup nor a
+/// change log for `history`.
 ///
-/// Prefers the end of the log to a newer full backup. Skipping ahead to the backup would leave a gap in the log, and
-/// the revisions after the gap could not be restored once that backup is pruned. The newer backup is used if
-/// `can_continue` returns false for the log's last revision.
+/// The archiver normally resumes at the end of the log, even if a full backup is newer. Skipping to that backup would
+/// leave a gap in the log, and later revisions would be restorable only until the backup is pruned.
+///
+/// `can_continue` receives the log's last revision. If it returns false, the archiver does skip to a newer backup.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,
@@ -98,7 +102,8 @@ pub(super) async fn find_resume_position(
     }
 }
 
-/// Returns the highest revision that the log files in `file_ranges` skip, or 0 if they run without a gap from revision 1.
+/// Returns the last revision of the last gap in the change log, or 0 if the log is complete from revision 1. For
+/// example, files with revisions 1-10 and 21-30 give 20.
 fn last_missing_revision(mut file_ranges: Vec<LogFileRange>) -> i64 {
     file_ranges.sort_unstable();
     let (mut start, mut end) = (0, 0);
@@ -111,7 +116,8 @@ fn last_missing_revision(mut file_ranges: Vec<LogFileRange>) -> i64 {
     start
 }
 
-/// Returns the revision of the newest full backup of `history`. Avoids listing the log, which may have many files.
+/// Returns the revision of the newest full backup with the given history ID (cluster ID and number of quorum
+/// recoveries). Lists only the top level of `folder`, to skip the many change log files below it.
 pub(super) async fn newest_backup_revision(
     store: &Arc<dyn ObjectStore>,
     folder: &Path,

@@ -1,7 +1,9 @@
 //! Deletes change log files that are too old to be needed for point-in-time recovery.
 //!
-//! Invariants: a failed deletion is logged and is not an error. Other clusters' files are never touched. Neither are
-//! full backups: the `prune` module deletes those, and keeps the one that the remaining log is replayed onto.
+//! Invariants:
+//! - A failed deletion is only logged.
+//! - Other clusters' files are never deleted.
+//! - Full backups are left to the `prune` module, which keeps the backup that the remaining log depends on.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,9 +24,10 @@ use crate::agent::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes old change log files, but keeps enough to restore to any time in the last `job.log_hours` hours. A restore
-/// or quorum recovery starts a new log. The previous log is deleted entirely once its last file is more than
-/// `job.log_hours` hours old.
+/// Deletes the change log files that are not needed to restore to any time in the last `job.log_hours` hours.
+///
+/// The store may also have logs that ended at an earlier restore or quorum recovery. Such a log is deleted entirely
+/// once it ended more than `job.log_hours` hours ago.
 pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveJob,
@@ -91,17 +94,18 @@ async fn expired_log_files(
     Ok(files.into_iter().filter(is_expired).collect())
 }
 
-/// The full backups and the change log's end time for one `HistoryId`. Used to decide which log files have expired.
+/// The facts that decide which files of a change log have expired: the time and revision of each full backup that
+/// belongs to the log, and the time at which the log ends.
 #[derive(Default)]
 struct BackupsAndLogEnd {
     backups: Vec<(Timestamp, i64)>,
-    /// The end time of the change log: the latest time up to which the log has every write.
+    /// The latest time that the change log covers.
     until: Timestamp,
 }
 
 impl BackupsAndLogEnd {
-    /// Returns the revision of the backup that a restore to the given time starts from: the newest one at or before
-    /// that time. Falls back to the oldest backup, or to 0 if there are no backups.
+    /// Returns the revision of the newest backup taken at or before `restore_time`. If all backups are newer, returns
+    /// the oldest one's revision. Returns 0 if there are no backups.
     fn base_backup_revision_at(&self, restore_time: Timestamp) -> i64 {
         let below = self.backups.iter().filter(|(time, _)| *time <= restore_time).max();
         below.or(self.backups.iter().min()).map_or(0, |(_, revision)| *revision)

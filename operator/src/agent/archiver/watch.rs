@@ -13,7 +13,8 @@ use crate::database::{KeyValue, WriteEvent};
 /// The size limit for an unfragmented watch response. It is enough for a delete of about a million keys.
 const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
 
-/// The size limit for one fragment of a watch response. Fragments are about etcd's request limit (default 1.5 MiB).
+/// The largest fragment of a watch response that the client accepts. Real fragments are normally far smaller: etcd
+/// splits responses at about its request size limit, which is 1.5 MiB by default.
 const MAX_FRAGMENT_BYTES: usize = 256 << 20;
 
 pub(super) type RevisionWrites = Vec<WriteEvent>;
@@ -42,7 +43,7 @@ impl RevisionWatch {
         Ok(Self { responses, partial: Vec::new() })
     }
 
-    /// Waits for the next watch response and returns the revisions that it completes. Cancel safe.
+    /// Waits for the next watch response, and returns the revisions whose writes have now all arrived. Cancel safe.
     pub(super) async fn next_revisions(&mut self) -> Result<Vec<RevisionWrites>, ConnectionError> {
         let response = self.responses.message().await?.ok_or(ConnectionError::Ended)?.0;
         if response.compact_revision > 0 {
