@@ -85,15 +85,15 @@ async fn list_data_dir_files(
 }
 
 /// Takes a snapshot from the sidecar etcd, which runs on a copy of the data directory to restore. Saves the snapshot in
-/// `staging` and applies `edit` to it.
+/// `staging` and applies `rewrite_options` to it.
 pub(super) async fn snapshot_from_sidecar_etcd(
     job: &FetchJob,
-    folder: &str,
-    edit: RewriteOptions,
+    data_dir: &str,
+    rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<Manifest, FetchError> {
-    let (name, port) = (folder.trim().to_owned(), job.served_at.unwrap_or_default());
+    let (name, port) = (data_dir.trim().to_owned(), job.served_at.unwrap_or_default());
     let until = Instant::now() + SIDECAR_STARTUP_TIMEOUT;
     let mut client = loop {
         let attempt = async {
@@ -121,5 +121,5 @@ pub(super) async fn snapshot_from_sidecar_etcd(
         modified: Timestamp::UNIX_EPOCH,
         sha256: read.sha256,
     };
-    validate_and_rewrite_database(job, found, edit, staging).await
+    validate_and_rewrite_database(job, found, rewrite_options, staging).await
 }

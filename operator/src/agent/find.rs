@@ -285,14 +285,14 @@ async fn revision_at_time(
 async fn last_timestamp_before(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,
-    span: &LogFileRange,
+    file_range: &LogFileRange,
     file: &Path,
     time: Timestamp,
 ) -> Result<Option<(Timestamp, i64)>, FetchError> {
     let unreadable = |why| FetchError::Log(file.to_string(), why);
     let opened = decrypt_stream(stream_raw_file(store, file), keys).await;
     let opened = opened.map_err(|why| FetchError::from_unpack_error(file, why))?;
-    let (mut lines, mut last, mut known) = (read_entries(opened), span.first - 1, None);
+    let (mut lines, mut last, mut known) = (read_entries(opened), file_range.first - 1, None);
     while let Some(line) = lines.try_next().await.map_err(unreadable)? {
         match line {
             LogEntry::Write(write) => last = write.kv.mod_revision,

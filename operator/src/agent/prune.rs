@@ -37,33 +37,33 @@ const MAX_TERMINATION_MESSAGE_BYTES: usize = 4000;
 /// Several failures suggest that the store denies all deletions.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the backups that `rule` does not retain, and orphaned snapshots. Failed deletions are only logged.
+/// Deletes the backups that `retention` does not retain, and orphaned snapshots. Failed deletions are only logged.
 pub(super) async fn prune_backups(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
-    rule: &Keep,
-    mut done: AgentOutcome,
+    retention: &Keep,
+    mut outcome: AgentOutcome,
 ) -> AgentOutcome {
-    let (expired, unfinished) = match find_prunable_files(store, job, rule).await {
+    let (expired, unfinished) = match find_prunable_files(store, job, retention).await {
         Ok(found) => found,
         Err(error) => {
             warn!(%error, "failed to list expired backups");
-            return done;
+            return outcome;
         }
     };
     let mut failures = 0;
     for backup in expired {
-        done.pruned.push(backup.manifest.name.clone());
-        let message = serde_json::to_string(&done);
+        outcome.pruned.push(backup.manifest.name.clone());
+        let message = serde_json::to_string(&outcome);
         if message.is_ok_and(|it| it.len() > MAX_TERMINATION_MESSAGE_BYTES) {
-            done.pruned.pop();
+            outcome.pruned.pop();
             break;
         }
         if !try_delete(store, &backup.file).await {
-            done.pruned.pop();
+            outcome.pruned.pop();
             failures += 1;
             if failures == MAX_FAILED_DELETES {
-                return done;
+                return outcome;
             }
             continue;
         }
@@ -75,7 +75,7 @@ pub(super) async fn prune_backups(
             break;
         }
     }
-    done
+    outcome
 }
 
 /// Deletes `file`, and returns whether it is gone. Logs a failure.
@@ -89,11 +89,11 @@ async fn try_delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
     }
 }
 
-/// Returns the backups that `rule` does not retain, oldest first, and the old snapshots that have no manifest.
+/// Returns the backups that `retention` does not retain, oldest first, and the old snapshots that have no manifest.
 async fn find_prunable_files(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
-    rule: &Keep,
+    retention: &Keep,
 ) -> Result<(Vec<StoredBackup>, Vec<Path>), CatalogError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let paths = files.iter().map(|it| &it.location);
@@ -107,7 +107,7 @@ async fn find_prunable_files(
     let kept_of = |backups: &[StoredBackup]| {
         let times = backups.iter().map(|it| it.manifest.time).collect();
         let mut kept = backups_after_log_gaps(backups, &files, job);
-        kept.extend(retained_backups(&times, rule));
+        kept.extend(retained_backups(&times, retention));
         kept.extend(oldest_needed_backup_time(&times, job));
         kept
     };

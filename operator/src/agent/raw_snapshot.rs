@@ -35,11 +35,11 @@ fn unpacked_size_limit(quota: Option<u64>) -> u64 {
     quota.unwrap_or_default().saturating_mul(2).max(MIN_UNPACKED_LIMIT_BYTES)
 }
 
-/// Downloads the raw snapshot `file` into the staging directory and applies `edit` to it.
+/// Downloads the raw snapshot `file` into the staging directory and applies `rewrite_options` to it.
 pub(super) async fn fetch_raw_snapshot(
     job: &FetchJob,
     file: &str,
-    edit: RewriteOptions,
+    rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<Manifest, FetchError> {
@@ -66,7 +66,7 @@ pub(super) async fn fetch_raw_snapshot(
         modified: Timestamp::from_second(found.last_modified.timestamp()).unwrap_or_default(),
         sha256: checked.map(|it| it.sha256).unwrap_or_default(),
     };
-    validate_and_rewrite_database(job, found, edit, staging).await
+    validate_and_rewrite_database(job, found, rewrite_options, staging).await
 }
 
 /// Describes a downloaded etcd database file that the operator did not back up, and that thus has no backup manifest.
@@ -79,14 +79,14 @@ pub(super) struct StagedDatabaseInfo {
     pub(super) sha256: String,
 }
 
-/// Validates the staged database, rewrites it according to `edit`, and returns a manifest that describes it.
+/// Validates the staged database, rewrites it according to `rewrite_options`, and returns a manifest that describes it.
 pub(super) async fn validate_and_rewrite_database(
     job: &FetchJob,
-    found: StagedDatabaseInfo,
-    edit: RewriteOptions,
+    database_info: StagedDatabaseInfo,
+    rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
 ) -> Result<Manifest, FetchError> {
-    let StagedDatabaseInfo { name, path, size, modified, sha256 } = found;
+    let StagedDatabaseInfo { name, path, size, modified, sha256 } = database_info;
     let unreadable = |failed| FetchError::Unreadable(name.clone(), failed);
     let database =
         Database::open(staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await.map_err(unreadable)?;
@@ -114,7 +114,7 @@ pub(super) async fn validate_and_rewrite_database(
     if summary.authentication && !job.certificates {
         return Err(FetchError::Authentication(name));
     }
-    rewrite_snapshot(staging, edit, &name, None).await?;
+    rewrite_snapshot(staging, rewrite_options, &name, None).await?;
     Ok(backup)
 }
 
@@ -158,11 +158,11 @@ async fn find_snapshot_file(
 /// caller therefore knows that etcd is still writing to the file.
 async fn read_meta_pages(
     store: &Arc<dyn ObjectStore>,
-    found: &ObjectMeta,
+    db_file: &ObjectMeta,
 ) -> Result<bytes::Bytes, FetchError> {
     const MAX_META_PAGES_BYTES: u64 = 128 << 10;
-    let read = store.get_range(&found.location, 0..found.size.min(MAX_META_PAGES_BYTES)).await;
-    read.map_err(|error| FetchError::Read(found.location.to_string(), error))
+    let read = store.get_range(&db_file.location, 0..db_file.size.min(MAX_META_PAGES_BYTES)).await;
+    read.map_err(|error| FetchError::Read(db_file.location.to_string(), error))
 }
 
 /// Lists up to `MAX_LISTED_FILES` files under `folder` or its nearest non-empty ancestor, for a "not found" error.
@@ -181,10 +181,10 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
 
 /// Accepts a file without a checksum, as `Ok(None)`, if its size fits a member's `db` file. Such files have none.
 fn allow_missing_checksum(
-    checked: Result<VerifiedSnapshot, SnapshotError>,
+    verification: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,
 ) -> Result<Option<VerifiedSnapshot>, FetchError> {
-    match checked {
+    match verification {
         Ok(checked) => Ok(Some(checked)),
         // A member's `db` file consists of whole pages, without a trailing checksum.
         Err(SnapshotError::Incomplete(size)) if size > 0 && size % PAGE_ALIGNMENT_BYTES == 0 => {

@@ -33,16 +33,16 @@ pub(super) struct RestoreSelection {
 }
 
 impl RestoreSelection {
-    /// Returns a selection that restores the backup `stored`, then replays the change log `files` up to revision `to`.
+    /// Returns a selection that restores the backup `backup`, then replays the change log `files` up to revision `target_revision`.
     pub(super) fn with_log_files(
-        stored: StoredBackup,
+        backup: StoredBackup,
         files: Vec<LogFileRangeAndPath>,
-        to: i64,
+        target_revision: i64,
     ) -> Self {
-        let whole = files.iter().filter(|(span, _)| span.last <= to).map(|(span, _)| span.until);
-        let time = whole.chain([stored.manifest.time]).max();
+        let whole = files.iter().filter(|(span, _)| span.last <= target_revision).map(|(span, _)| span.until);
+        let time = whole.chain([backup.manifest.time]).max();
         let log = files.into_iter().map(|(_, file)| file).collect();
-        Self { log, to: Some(to), time, ..stored.into() }
+        Self { log, to: Some(target_revision), time, ..backup.into() }
     }
 
     pub(super) fn restored_state(&self) -> RestoredState {
@@ -92,14 +92,14 @@ pub(super) fn log_files_of_same_history<'a>(
     history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
 }
 
-/// Selects the full backup `stored` plus the change log files after it, up to the first gap in the log.
+/// Selects the full backup `backup` plus the change log files after it, up to the first gap in the log.
 pub(super) fn select_backup_and_later_log(
-    stored: StoredBackup,
+    backup: StoredBackup,
     log: &LogFilesByHistory,
 ) -> RestoreSelection {
-    let revision = stored.manifest.revision;
+    let revision = backup.manifest.revision;
     let LogChain { files, last } =
-        build_log_chain(log_files_of_same_history(&stored, log), revision, i64::MAX);
+        build_log_chain(log_files_of_same_history(&backup, log), revision, i64::MAX);
     let to = Some(last).filter(|last| *last > revision);
-    RestoreSelection { to, ..RestoreSelection::with_log_files(stored, files, last) }
+    RestoreSelection { to, ..RestoreSelection::with_log_files(backup, files, last) }
 }

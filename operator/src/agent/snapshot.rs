@@ -134,21 +134,21 @@ fn upload_part_size(size: u64) -> u64 {
     size.div_ceil(MAX_UPLOAD_PARTS).next_multiple_of(1 << 20).max(MIN_PART_BYTES)
 }
 
-/// Completes the upload if `written` is `Ok`. Otherwise aborts it, because stores keep and bill for incomplete parts.
+/// Completes the upload if `write_result` is `Ok`. Otherwise aborts it, because stores keep and bill for incomplete parts.
 pub(super) async fn finish_or_abort_upload<T, E>(
     mut writer: BufWriter,
-    written: Result<T, E>,
+    write_result: Result<T, E>,
 ) -> object_store::Result<Result<T, E>> {
-    if written.is_err() {
+    if write_result.is_err() {
         if let Err(error) = writer.abort().await {
             warn!(%error, "failed to abort an incomplete upload");
         }
-        return Ok(written);
+        return Ok(write_result);
     }
     let closed = writer.shutdown().await;
     // The writer wraps the store's error in an I/O error.
     closed.map_err(|it| object_store::Error::Generic { store: "store", source: Box::new(it) })?;
-    Ok(written)
+    Ok(write_result)
 }
 
 #[cfg(test)]

@@ -77,37 +77,37 @@ fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> 
     })
 }
 
-/// Downloads the file `from`, decrypts and decompresses it, and saves it as `name` in `staging`. Then checks the
+/// Downloads the file `source`, decrypts and decompresses it, and saves it as `staged_name` in `staging`. Then checks the
 /// snapshot's checksum and passes the result to `verify`. If `verify` returns an error, the file is discarded.
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
-    from: &Path,
+    source: &Path,
     keys: &DecryptionKeys,
     staging: &Arc<dyn ObjectStore>,
-    name: &str,
+    staged_name: &str,
     verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
 ) -> Result<T, FetchError> {
-    let chunks = unpack_stream(stream_raw_file(store, from), keys).await;
-    let chunks = chunks.map_err(|why| FetchError::from_unpack_error(from, why))?;
-    stage_snapshot(chunks, from, staging, name, verify).await
+    let chunks = unpack_stream(stream_raw_file(store, source), keys).await;
+    let chunks = chunks.map_err(|why| FetchError::from_unpack_error(source, why))?;
+    stage_snapshot(chunks, source, staging, staged_name, verify).await
 }
 
-/// Saves `chunks`, the unpacked content of the file `from`, as `name` in `staging`. See [`download_to_staging`].
+/// Saves `chunks`, the unpacked content of the file `source`, as `staged_name` in `staging`. See [`download_to_staging`].
 pub(super) async fn stage_snapshot<T>(
     mut chunks: ChunkStream,
-    from: &Path,
+    source: &Path,
     staging: &Arc<dyn ObjectStore>,
-    name: &str,
+    staged_name: &str,
     verify: impl FnOnce(Result<VerifiedSnapshot, SnapshotError>) -> Result<T, FetchError>,
 ) -> Result<T, FetchError> {
-    let written = |error| FetchError::Write(name.to_owned(), error);
-    let mut writer = snapshot::multipart_writer(staging, &Path::from(name), 0);
+    let written = |error| FetchError::Write(staged_name.to_owned(), error);
+    let mut writer = snapshot::multipart_writer(staging, &Path::from(staged_name), 0);
     let copied = async {
-        let read = |why| FetchError::from_unpack_error(from, why);
+        let read = |why| FetchError::from_unpack_error(source, why);
         let (mut check, mut is_first) = (ChecksumVerifier::default(), true);
         while let Some(chunk) = chunks.try_next().await.map_err(read)? {
             if std::mem::take(&mut is_first) {
-                check_supported_format(&chunk, from)?;
+                check_supported_format(&chunk, source)?;
             }
             check.update(&chunk);
             writer.put(chunk).await.map_err(written)?;
@@ -118,12 +118,12 @@ pub(super) async fn stage_snapshot<T>(
     snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)?
 }
 
-/// Builds the snapshot to restore by applying `edit` to the downloaded snapshot, then deletes the downloaded files. If
+/// Builds the snapshot to restore by applying `options` to the downloaded snapshot, then deletes the downloaded files. If
 /// `log` is `Some((revision, files))`, also adds the writes after `revision` from those change log files.
 pub(super) async fn rewrite_snapshot(
     staging: &Arc<dyn ObjectStore>,
-    edit: RewriteOptions,
-    name: &str,
+    options: RewriteOptions,
+    backup_name: &str,
     log: Option<(i64, &[Path])>,
 ) -> Result<(), FetchError> {
     let (from, to) = (Path::from(FETCHED_SNAPSHOT_FILE), Path::from(SNAPSHOT_FILE));
@@ -133,9 +133,9 @@ pub(super) async fn rewrite_snapshot(
     let later = log.is_some().then_some(&later as &ReplaySource<'_>);
     let changed = async {
         let database = Database::open(staging, &from).await?;
-        rewrite_with_replay(&database, later, edit, staging, &to).await
+        rewrite_with_replay(&database, later, options, staging, &to).await
     };
-    let written = changed.await.map_err(|failed| FetchError::Rewrite(name.to_owned(), failed))?;
+    let written = changed.await.map_err(|failed| FetchError::Rewrite(backup_name.to_owned(), failed))?;
     let revision = written.revision;
     info!(start_revision = revision, "prepared the snapshot for the restore");
     for file in [&from].into_iter().chain(files) {

@@ -44,12 +44,12 @@ pub(in super::super) fn build_log_chain(
 }
 
 fn push_file_to_chain(
-    found: &mut Vec<LogFileRangeAndPath>,
+    chain: &mut Vec<LogFileRangeAndPath>,
     file: Option<&LogFileRangeAndPath>,
-    last: i64,
+    last_revision: i64,
 ) -> i64 {
-    let Some(file) = file else { return last };
-    found.push(file.clone());
+    let Some(file) = file else { return last_revision };
+    chain.push(file.clone());
     file.0.last
 }
 

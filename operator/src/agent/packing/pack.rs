@@ -39,9 +39,9 @@ impl Recipients {
         writer.finish()
     }
 
-    fn encrypting_writer<W: Write>(&self, to: W) -> io::Result<StreamWriter<W>> {
+    fn encrypting_writer<W: Write>(&self, output: W) -> io::Result<StreamWriter<W>> {
         let keys = self.0.iter().map(|it| it.as_ref() as &dyn age::Recipient);
-        Encryptor::with_recipients(keys).map_err(io::Error::other)?.wrap_output(to)
+        Encryptor::with_recipients(keys).map_err(io::Error::other)?.wrap_output(output)
     }
 }
 

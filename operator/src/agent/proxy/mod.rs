@@ -38,14 +38,14 @@ const PROXY_ENV_VARS: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO
 /// The addresses of the EKS Pod Identity agent. They are node-local, so no proxy can reach them.
 const EKS_POD_IDENTITY_HOSTS: &str = "169.254.170.23,fd00:ec2::23";
 
-/// Picks the proxy settings out of the environment `all`, and strips their credentials. The result is therefore safe to
+/// Picks the proxy settings out of the environment `environment`, and strips their credentials. The result is therefore safe to
 /// pass to pods in any namespace.
 #[must_use]
 pub fn proxy_variables(
-    all: impl IntoIterator<Item = (String, String)>,
+    environment: impl IntoIterator<Item = (String, String)>,
 ) -> BTreeMap<String, String> {
     let of_proxies = |name: &str| PROXY_ENV_VARS.iter().any(|it| name.eq_ignore_ascii_case(it));
-    let named = all.into_iter().filter(|(name, _)| of_proxies(name));
+    let named = environment.into_iter().filter(|(name, _)| of_proxies(name));
     named.map(|(name, value)| (name, strip_proxy_credentials(value))).collect()
 }
 
